@@ -1,8 +1,8 @@
 """What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
 
 import time
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
-from itertools import count, product, zip_longest
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import count, zip_longest
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
@@ -15,13 +15,9 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, mark_repeats
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
-from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
@@ -37,6 +33,7 @@ from ganger.whatif.affected_jobs import (
     summarize_effects_by_job,
 )
 from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, evictions_by_new_taints
+from ganger.whatif.forking.fork_policies import apply_policies
 from ganger.whatif.forking.forks import (
     AttemptSchedule,
     Fork,
@@ -237,7 +234,7 @@ def whatif(
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
     is_configured = any(outcome.kind is CONFIGURATION for outcome in outcomes)
-    _apply_policies(forks, nodes.drain, configured=changed if is_configured else None)
+    apply_policies(forks, nodes.drain, configured=changed if is_configured else None)
     until = None if span_us is None else start + span_us
 
     recorded, complete = None, True
@@ -314,35 +311,6 @@ def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
             for job in jobs
         ),
     )
-
-
-def _apply_policies(forks: Sequence[Fork], drained: Collection[str], *, configured: Fork | None) -> None:
-    """Let the forks schedule by the policy on a scheduler's Lease, if any Pod needs a node from it.
-
-    The fork `configured` uses the configuration that the user gave it, also without a Lease.
-    """
-    pods = (pod for fork in forks for pod in fork.state.pods.values() if not pod.terminal)
-    names = sorted({pod.spec.scheduler for pod in pods if pod.node is None or pod.node in drained})
-    for fork, name in product(forks, names):
-        events = published_policy_events(fork.state, name, *(each for each in names if each != name))
-        if fork is configured:
-            events = [each for each in events if not isinstance(each, SchedulerConfigured)]
-        if events:
-            fork.cluster.append(events, actor=USER)
-    if configured is not None:
-        _apply_configured_policy(configured)
-
-
-def _apply_configured_policy(fork: Fork) -> None:
-    """Make ganger the scheduler of all Pods, since the policy `gpu` is off where ganger only observes."""
-    state = fork.state
-    if state.observed is None or state.schedules or state.config.gpu is None:
-        return
-    names = {pod.spec.scheduler for pod in state.pods.values()}
-    # For the Pods that do not exist yet.
-    names.update(state.config.with_implied_names().scheduler_names)
-    names.update(name for system in ADAPTERS if system.schedules for name in system.schedulers)
-    fork.cluster.append(state.observed.scheduler_change_events(tuple(sorted(names))), actor=USER)
 
 
 def _submission_result(

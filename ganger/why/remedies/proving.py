@@ -140,11 +140,8 @@ class _RemedyTests:
             findings = without_needless_parts(self._case, findings, known, verify)
         is_at_zero = not self._case.state.node_records and autoscaler_of(self._case.state)
         lacks_nodes = _was_no_node_read(self._case)
-        if (
-            is_at_zero
-            or lacks_nodes
-            or any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings)
-        ):
+        has_autoscaler_answer = any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings)
+        if is_at_zero or lacks_nodes or has_autoscaler_answer:
             findings = list(map(_without_added_nodes, findings))
         blame = Blame()
         if self._needs_repair:
@@ -156,10 +153,10 @@ class _RemedyTests:
         findings = [
             replace(each, remedies=tuple(self._with_effects_and_rivals(each.remedies))) for each in findings
         ]
-        # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.
-        is_unsure = self._case.unit is not None and self._case.unit.reported.mentions_avoided_nodes
         if lacks_nodes:
             findings = list(map(_without_test_results, findings))
+        # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.
+        is_unsure = self._case.unit is not None and self._case.unit.reported.mentions_avoided_nodes
         if is_unsure or lacks_other_namespaces(self._case.state, for_certain=True):
             findings = list(map(_with_remedies_unproved, findings))
         failures = (
