@@ -1,6 +1,7 @@
 """Changes of a cluster or of a job, and the blame: those changes without which a job could start."""
 
 import enum
+from collections.abc import Hashable
 from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
@@ -65,6 +66,20 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     bare_pods: tuple[str, ...] = ()
     """The keys of the Pods without a controller that differ from that run."""
 
+    @property
+    def identity(self) -> Hashable:
+        """A key that is equal for the same change, whenever and for whichever job it was read."""
+        return self.position, self.ref, self.fields[0].path if self.fields else None
+
+
+class Operation(msgspec.Struct, frozen=True):
+    """What a person would call one change: equal `changes` of like objects, the oldest first."""
+
+    changes: tuple[Change, ...]
+    writer: str | None = None
+    taken_back: int | None = None
+    """The time at which the last of its changes was taken back; None if one is still in effect."""
+
 
 SCHEDULER_CONFIGURATION = "KubeSchedulerConfiguration"
 """The `kind` of a change of the scheduler's configuration."""
@@ -75,3 +90,5 @@ class Blame(msgspec.Struct, frozen=True):
 
     changes: tuple[Change, ...] = ()
     limits: tuple[str, ...] = ()
+    operations: tuple[Operation, ...] = ()
+    """The whole operations to which `changes` belong."""

@@ -1,0 +1,84 @@
+"""The answer of `ganger changes`, as its JSON has it."""
+
+import enum
+
+import msgspec
+
+from ganger.domain.describing.figures import LogMoment
+from ganger.why.answer.explanation import BlamedChange, HelpfulChange
+
+
+class ChangesPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """Base of all parts of the answer."""
+
+
+class JobHarm(enum.StrEnum):
+    """How a job was hurt, in the order of a list."""
+
+    CANNOT_START = "cannotStart"
+    """It cannot start at the end of the period."""
+    STOPPED = "stopped"
+    COULD_NOT_START = "couldNotStart"
+    """It could not start at an earlier time in the period."""
+    NEXT_RUN = "nextRunCannotStart"
+    IF_SUBMITTED_AGAIN = "cannotStartIfSubmittedAgain"
+    """It ran only once, so there may be no next run."""
+
+
+class HurtJob(ChangesPart, frozen=True, kw_only=True):
+    """A job and its harm. A job that was stopped, and then could not start, has two entries."""
+
+    job: str
+    """The subject of the job. For a next run, that of the CronJob or of the last run."""
+    harm: JobHarm
+    """How the job was hurt."""
+    at: LogMoment
+    """The moment of the stop, or the moment at which the job was tested."""
+    cause: str
+    """The stop or the main cause, in the words of `why`."""
+    remedy: HelpfulChange | None = None
+    """The first remedy of a job that cannot start. Only the answer about one operation has remedies."""
+
+
+class ListedOperation(ChangesPart, frozen=True, kw_only=True):
+    """What a person would call one change, such as the retirement of a pool of nodes."""
+
+    position: int | None
+    """The position of its first change. None if the reader may not see the objects."""
+    since: str
+    """The time of its first change, in RFC 3339."""
+    until: str
+    """The time of its last change, in RFC 3339."""
+    writer: str | None
+    """The user or the field manager that made it. None if the writer is unknown or hidden."""
+    summary: str
+    """The operation in words."""
+    taken_back: str | None = None
+    """When the last of its changes was taken back, in RFC 3339. None if a change is still in effect."""
+    hurt: tuple[HurtJob, ...] = ()
+    """The jobs that it has hurt."""
+    changes: tuple[BlamedChange, ...] = ()
+    """Its single changes, the oldest first. Only the answer about one operation has them."""
+
+
+class Changes(ChangesPart, frozen=True, kw_only=True):
+    """The operations of a period, and the jobs that they have hurt."""
+
+    since: LogMoment
+    """The beginning of the period."""
+    until: LogMoment
+    """The end of the period."""
+    any_hurt: bool
+    """Whether one of `operations` has hurt a job. A job that ran only once, and has ended, does not count."""
+    operations: tuple[ListedOperation, ...]
+    """The operations that have hurt a job, or all if that was asked for. The oldest is first."""
+    other_operations: int = 0
+    """How many operations are left out, since no harm was found."""
+    earlier_operations: tuple[ListedOperation, ...] = ()
+    """The operations before the period that have hurt a job in it."""
+    unexplained: tuple[HurtJob, ...] = ()
+    """The jobs that cannot start at the end of the period, and for which no change is to blame."""
+    unexamined: tuple[str, ...] = ()
+    """A sentence for each part that was not examined, as after a deadline. It may hide further harm."""
+    notes: tuple[str, ...] = ()
+    """Sentences about the answer's limits that hide no harm, such as changes that were recorded late."""
