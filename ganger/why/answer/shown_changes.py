@@ -5,13 +5,27 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Action, Change
+from ganger.domain.findings.changes import Action, Change, Operation
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.answer.explanation import BlamedChange
 
 _SERVICE_ACCOUNT: Final = "system:serviceaccount:"
+
+
+class ShownOperation(NamedTuple):
+    """An operation as a reader may see it. `changes` has an entry for each of its changes."""
+
+    position: int | None
+    writer: str | None
+    summary: str
+    changes: tuple[BlamedChange, ...]
+
+
+def render_operation(operation: Operation, audience: Audience) -> ShownOperation:
+    changes = render_changes(operation.changes, audience)
+    return ShownOperation(changes[0].position, changes[0].writer, changes[0].summary, changes)
 
 
 def render_changes(changes: Sequence[Change], audience: Audience) -> tuple[BlamedChange, ...]:

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.describing.operations import join_changes
 from ganger.domain.findings.changes import Action, Blame, Change, FieldChange
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.quota_shortage import QuotaShortage
@@ -54,7 +55,13 @@ def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> B
             blamed = _BlameSearch(later, findings, changes, budget).run()
     except BudgetExhausted:
         return Blame(limits=(CUT_SHORT,))
-    return Blame(_with_other_nodes(blamed, changes)) if blamed else Blame(limits=logged.limits)
+    if not blamed:
+        return Blame(limits=logged.limits)
+    identities = {change.identity for change in blamed}
+    operations = [
+        each for each in join_changes(changes) if identities & {one.identity for one in each.changes}
+    ]
+    return Blame(_with_other_nodes(blamed, changes), operations=tuple(operations))
 
 
 def _with_other_nodes(blamed: Sequence[Change], changes: Sequence[Change]) -> tuple[Change, ...]:
