@@ -15,7 +15,7 @@ DEFAULT_NAMESPACE = "default"
 
 _SUFFIX_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 _SUFFIX_LENGTH = 5
-_MAX_GENERATED_BASE = 63 - _SUFFIX_LENGTH
+MAX_GENERATED_PREFIX = 63 - _SUFFIX_LENGTH
 _STANDARD_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
 
 
@@ -82,7 +82,18 @@ def generated_name(prefix: str, uid: str) -> str:
     for _ in range(_SUFFIX_LENGTH):
         number, digit = divmod(number, len(_SUFFIX_ALPHABET))
         suffix += _SUFFIX_ALPHABET[digit]
-    return prefix[:_MAX_GENERATED_BASE] + suffix
+    return prefix[:MAX_GENERATED_PREFIX] + suffix
+
+
+def generated_prefix(name: str) -> str | None:
+    """Return the `generateName` from which `name` seems to come; None if a person may have chosen it.
+
+    The prefix must end in a separator, unless the API server has cut it.
+    """
+    prefix = name[:-_SUFFIX_LENGTH]
+    is_prefix = prefix.endswith(("-", ".")) or len(prefix) == MAX_GENERATED_PREFIX
+    is_random = set(name[-_SUFFIX_LENGTH:]) <= set(_SUFFIX_ALPHABET)
+    return prefix if is_prefix and is_random else None
 
 
 def meta_faults(
