@@ -1,6 +1,6 @@
 """Notes about what a log lacks: the times in which a recorder did not watch, and damaged events."""
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -43,11 +43,17 @@ def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
     """Return notes on recording gaps in a period. Skips the last second, as every recording ends in a gap."""
     with skipping_damage() as skipped:
         gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
+    notes = describe_gaps(gaps)
+    if skipped:
+        notes.append(f"The gaps of the record may be wrong: {_describe_skipped_events(skipped)}.")
+    return notes
+
+
+def describe_gaps(gaps: Sequence[NotWatched]) -> list[str]:
+    """Return a sentence for each of the first gaps, and one that counts the others."""
     notes = [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps[:MAX_GAP_NOTES]]
     if len(gaps) > MAX_GAP_NOTES:
         notes.append(f"The record has {count_noun(len(gaps) - MAX_GAP_NOTES, 'more gap')} in this time.")
-    if skipped:
-        notes.append(f"The gaps of the record may be wrong: {_describe_skipped_events(skipped)}.")
     return notes
 
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import StopCause
 from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState, WaitDurations
@@ -113,6 +114,10 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Its stops, except those that only a counter shows."""
     given_up: int | None = None
     """When it failed or was deleted without a start. That ends its wait, even if its Pods end later."""
+
+    @property
+    def ref(self) -> Ref:
+        return Ref(self.kind, self.namespace, self.name)
 
     @property
     def may_have_run_earlier(self) -> bool:

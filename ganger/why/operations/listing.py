@@ -1,0 +1,220 @@
+"""Lists the operations of a period, each with the jobs that it has hurt (decision 73)."""
+
+import time
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from ganger.domain.describing.figures import LogMoment
+from ganger.domain.errors import NotFound
+from ganger.domain.findings.changes import Operation
+from ganger.domain.findings.phrase import Audience, Ref, always_visible
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.history.recent_versions import WEEK_US
+from ganger.history.times.moments import Moment, log_start_time
+from ganger.report.projection import ProjectionStopped, build_projection
+from ganger.store.skipped_damage import skipping_damage
+from ganger.why.answer.shown_changes import render_operation
+from ganger.why.answer.shown_remedies import render_remedies
+from ganger.why.blame.operations import operations_since
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import BudgetExhausted
+from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperation
+from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
+from ganger.why.operations.stopped_jobs import stopped_jobs
+from ganger.why.operations.stuck_jobs import jobs_stuck_at_end, jobs_stuck_earlier
+from ganger.why.operations.victims import HarmSearch, OnProgress, Victim
+from ganger.worker.cluster import Cluster
+
+
+@dataclass
+class _Account:
+    """An operation, with the first victim for each job and harm."""
+
+    operation: Operation
+    victims: dict[tuple[Ref, JobHarm], Victim] = field(default_factory=dict)
+
+    def add(self, victim: Victim) -> None:
+        is_known = (
+            victim.harm is JobHarm.COULD_NOT_START and (victim.job, JobHarm.CANNOT_START) in self.victims
+        )
+        if not is_known:
+            self.victims.setdefault((victim.job, victim.harm), victim)
+
+    def is_in(self, period: Period) -> bool:
+        """A drain belongs to its cordon, so an operation lasts until the last stop that it has caused."""
+        has_stopped = any(harm is JobHarm.STOPPED for _, harm in self.victims)
+        return has_stopped or _has_change_in(self.operation, period)
+
+
+def list_changes(
+    cluster: Cluster,
+    since: Moment | None = None,
+    until: Moment | None = None,
+    *,
+    position: int | None = None,
+    with_harmless: bool = False,
+    deadline: float | None = None,
+    sees: Callable[[str], bool] = always_visible,
+    unwanted: Callable[[], bool] = lambda: False,
+    on_progress: OnProgress = lambda what, done, total: None,
+) -> Changes:
+    """Return the operations between two moments that have hurt a job; by default, those of the last day.
+
+    With a `position`, return the operation that has a change there, with its objects and remedies. Its
+    period begins with it. `deadline` is in seconds, and `unwanted` returns True once the reader has left.
+    Raises BadRequest for a source without a history, and NotFound for a position of no operation.
+    """
+    ends = None if deadline is None else time.monotonic() + deadline
+    search = HarmSearch(
+        sees, lambda: unwanted() or (ends is not None and time.monotonic() >= ends), on_progress
+    )
+    with skipping_damage():
+        end = case_at_end(cluster, until)
+        if position is None:
+            return _all_operations(period_until(end, since), search, with_harmless=with_harmless)
+        return _one_operation(end, since, position, search)
+
+
+def _all_operations(period: Period, search: HarmSearch, *, with_harmless: bool) -> Changes:
+    operations = _read_operations(period.end, period.since.now, search)
+    victims = list(_find_victims(period, operations, search))
+    accounts = _accounts_of(operations, victims)
+    visible = [each for each in accounts if each.victims or _is_visible(each.operation, search)]
+    in_period = [each for each in visible if each.is_in(period)]
+    listed = [each for each in in_period if each.victims or with_harmless]
+    earlier = [each for each in visible if each.victims and not each.is_in(period)]
+    unexplained = [each for each in victims if each.harm is JobHarm.CANNOT_START and not each.operations]
+    return replace(
+        _build_answer(period, [_render_account(each, search) for each in listed], search),
+        other_operations=len(in_period) - len(listed),
+        earlier_operations=tuple(_render_account(each, search) for each in earlier),
+        unexplained=tuple(_render_victim(each, search) for each in unexplained),
+    )
+
+
+def _one_operation(end: Case, since: Moment | None, position: int, search: HarmSearch) -> Changes:
+    """One event can belong to several operations. A job's own change is one only if it is blamed."""
+    event = Moment(position, end.cluster.event(position).at)
+    operations = _read_operations(end, event.now, search)
+    asked = [each for each in operations if _has_change_at(each, position)]
+    first = min([event, *(Moment(each.changes[0].position, each.changes[0].at) for each in asked)])
+    period = period_until(end, since or Moment(first.position - 1, first.now))
+    accounts = [
+        each
+        for each in _accounts_of(operations, _find_victims(period, operations, search))
+        if _has_change_at(each.operation, position) and _is_visible(each.operation, search)
+    ]
+    if not accounts and not search.is_late():
+        raise NotFound(f"no operation has a change at position {position}; `ganger changes --all` lists them")
+    return _build_answer(period, [_render_account(each, search, in_full=True) for each in accounts], search)
+
+
+def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operation]:
+    """Return the operations since a time, and at least those of the week in which blame looks."""
+    try:
+        return operations_since(end, min(since - 1, end.now - WEEK_US), search.new_budget().raise_if_stopped)
+    except BudgetExhausted:
+        search.note_late("the changes")
+        return []
+
+
+def _find_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> Iterator[Victim]:
+    """Yield the present harm first, so that a deadline takes what matters least."""
+    stuck = list(jobs_stuck_at_end(period, search))
+    yield from stuck
+    end = period.end
+    try:
+        since = min(period.since.now, end.now - WEEK_US)
+        projection = build_projection(end.cluster, since, end.now, search.is_late)
+    except ProjectionStopped:
+        search.note_late("the stops, the next runs and the earlier waits")
+        return
+    rows = [row for row in projection.jobs if search.sees(row.ref.subject)]
+    yield from stopped_jobs(period, rows, operations, search)
+    recent = [each for each in operations if _has_change_in(each, period)]
+    yield from jobs_stuck_earlier(period, rows, recent, stuck, search)
+
+
+def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> list[_Account]:
+    """Give each victim to its operations. Blame at an earlier moment has seen only their beginning."""
+    accounts: list[_Account] = []
+    by_change: dict[Hashable, _Account] = {}
+
+    def account_of(operation: Operation) -> _Account:
+        identities = [change.identity for change in operation.changes]
+        if known := next(filter(None, map(by_change.get, identities)), None):
+            return known
+        accounts.append(_Account(operation))
+        by_change.update(dict.fromkeys(identities, accounts[-1]))
+        return accounts[-1]
+
+    for operation in operations:
+        account_of(operation)
+    for victim in victims:
+        for operation in victim.operations:
+            account_of(operation).add(victim)
+    return sorted(accounts, key=lambda each: each.operation.changes[0].position)
+
+
+def _has_change_in(operation: Operation, period: Period) -> bool:
+    return operation.changes[-1].position > period.since.position
+
+
+def _has_change_at(operation: Operation, position: int) -> bool:
+    return any(change.position == position for change in operation.changes)
+
+
+def _is_visible(operation: Operation, search: HarmSearch) -> bool:
+    return any(search.sees(change.ref.subject) for change in operation.changes)
+
+
+def _build_answer(period: Period, operations: Sequence[ListedOperation], search: HarmSearch) -> Changes:
+    log = period.end.cluster.log
+    start = Moment(log.position_before_start(), min(log_start_time(log) or 0, period.end.now))
+    harms = {job.harm for each in operations for job in each.hurt}
+    return Changes(
+        since=_render_moment(max(period.since, start)),
+        until=_render_moment(period.until),
+        any_hurt=bool(harms - {JobHarm.IF_SUBMITTED_AGAIN}),
+        operations=tuple(operations),
+        unexamined=(*search.unexamined(), *unrecorded_parts(period)),
+        notes=tuple(notes_on(period)),
+    )
+
+
+def _render_account(account: _Account, search: HarmSearch, *, in_full: bool = False) -> ListedOperation:
+    operation = account.operation
+    shown = render_operation(operation, Audience("", search.sees))
+    order = list(JobHarm)
+    victims = sorted(account.victims.values(), key=lambda each: (order.index(each.harm), each.job.key))
+    return ListedOperation(
+        position=shown.position,
+        since=rfc3339_micro(operation.changes[0].at),
+        until=rfc3339_micro(operation.changes[-1].at),
+        writer=shown.writer,
+        summary=shown.summary,
+        taken_back=None if operation.taken_back is None else rfc3339_micro(operation.taken_back),
+        hurt=tuple(_render_victim(each, search, with_remedy=in_full) for each in victims),
+        changes=shown.changes if in_full else (),
+    )
+
+
+def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = False) -> HurtJob:
+    audience = Audience(victim.job.namespace, search.sees)
+    remedy = None
+    if with_remedy and victim.first_remedy is not None:
+        with search.examining(victim.job):
+            remedy = victim.first_remedy(search.new_budget())
+    return HurtJob(
+        job=victim.job.subject,
+        harm=victim.harm,
+        at=_render_moment(victim.at),
+        cause=audience.render(victim.cause),
+        remedy=None if remedy is None else render_remedies([remedy], audience)[0],
+    )
+
+
+def _render_moment(moment: Moment) -> LogMoment:
+    return LogMoment(position=moment.position, time=rfc3339_micro(moment.now))

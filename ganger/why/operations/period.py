@@ -1,0 +1,94 @@
+"""The period that `ganger changes` examines, and what the log lacks of it."""
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from ganger.domain.describing.event_summaries import describe_watch_gap
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import NotWatched
+from ganger.history.gaps import describe_gaps, describe_gaps_at, gaps_between
+from ganger.history.recent_versions import is_dump
+from ganger.history.timeline import DAY
+from ganger.history.times.moments import Moment, log_start_time
+from ganger.why.case.case import NO_JOB, Case
+from ganger.worker.cluster import Cluster
+
+NO_HISTORY: Final = (
+    "this source shows only one moment of the cluster, so it has no changes; "
+    "run `ganger record` to keep them, and then ask its store"
+)
+
+
+class Period(NamedTuple):
+    """The events after `since`, up to the State of `end`. That Case is about no job."""
+
+    since: Moment
+    end: Case
+
+    @property
+    def until(self) -> Moment:
+        return Moment(self.end.state.position, self.end.now)
+
+
+def case_at_end(cluster: Cluster, until: Moment | None) -> Case:
+    """Return the cluster at `until`, or now. A simulation that is over ends with its last event."""
+    with cluster.lock:
+        cluster.refresh()
+        if is_dump(cluster, cluster.state):
+            raise BadRequest(NO_HISTORY)
+        if until is None:
+            state, now = cluster.state.fork(share_pods=False), cluster.clock.now()
+            is_over = state.observed is None and state.position and now - state.at > DAY
+            return Case(cluster, state, state.at if is_over else now, NO_JOB)
+    return Case(cluster, cluster.state_at(until.position), until.now, NO_JOB)
+
+
+def period_until(end: Case, since: Moment | None) -> Period:
+    """Return the period from `since`, or else the last day. Raises BadRequest if it is negative."""
+    if since is None:
+        begin = max(end.now - DAY, 0)
+        return Period(Moment(min(end.cluster.log.position_at(begin), end.state.position), begin), end)
+    if since.position > end.state.position or since.now > end.now:
+        raise BadRequest(
+            f"since is {rfc3339(since.now)} (position {since.position}), but must not be after the end of "
+            f"the period, {rfc3339(end.now)} (position {end.state.position})"
+        )
+    return Period(since, end)
+
+
+def unrecorded_parts(period: Period) -> Iterator[str]:
+    """Yield a sentence for each part of the period in which changes or their harm may be missing."""
+    log, end = period.end.cluster.log, period.end
+    start = log.head_before_start()
+    if not end.state.position:
+        yield "The log has no events until the end of this period."
+    if start.position and period.since.now < start.at:
+        yield f"The events before {rfc3339(start.at)} were pruned, or not exported."
+    gaps = _gaps_in(period)
+    yield from describe_gaps([gap for gap in gaps if may_hide_changes(gap, end.now)])
+    logged = {describe_watch_gap(each.gap) for each in gaps_between(log, end.now, end.now)}
+    for clause in describe_gaps_at(log, end.now, end.state):
+        if clause not in logged:
+            yield f"{clause[0].upper()}{clause[1:]}."
+
+
+def notes_on(period: Period) -> Iterator[str]:
+    """Yield a sentence for each limit of the record that hides no harm in the time that it covers."""
+    log, end = period.end.cluster.log, period.end
+    begins = log_start_time(log) or 0
+    if end.state.observed is not None and not log.position_before_start() and period.since.now < begins:
+        yield f"The record begins at {rfc3339(begins)}."
+    harmless = (gap for gap in _gaps_in(period) if not may_hide_changes(gap, end.now))
+    yield from describe_gaps([gap for gap in harmless if gap.cause != "listing"])
+
+
+def _gaps_in(period: Period) -> list[NotWatched]:
+    """Every recording ends in a gap, so the last second is left out."""
+    logged = gaps_between(period.end.cluster.log, period.since.now, period.end.now - SECOND)
+    return [each.gap for each in logged]
+
+
+def may_hide_changes(gap: NotWatched, now: int) -> bool:
+    is_missing = gap.lost or gap.until is None or gap.until > now
+    return is_missing and gap.cause not in ("listing", "notServed")

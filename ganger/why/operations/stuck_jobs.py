@@ -1,0 +1,203 @@
+"""The jobs that cannot start at the end of a period, or could not at some time in it, with their blame.
+
+A job gets stuck when it begins to wait, or by an operation while it waits. So it is tested soon after each of
+these times, as `why --at` would. Jobs share these moments where they can, since each needs a copy.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.changes import Action, Blame, Change, Operation
+from ganger.domain.findings.finding import Outlook, Remedy
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import NODE
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.state.state import State
+from ganger.history.lookup.jobs import all_jobs
+from ganger.history.times.moments import Moment
+from ganger.report.rows import JobRow
+from ganger.why.answer.concluding import shown_findings_and_prospect
+from ganger.why.blame.search import CUT_SHORT, blame_of
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.equal_jobs import representative_case
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.started import is_obviously_running
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.operations.items import JobHarm
+from ganger.why.operations.period import Period
+from ganger.why.operations.victims import HarmSearch, Victim
+from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
+from ganger.why.question import job_conclusions
+from ganger.why.waiting.many_jobs import ManyJobs, is_counted_by_its_jobs
+from ganger.worker.object_views import record_of
+
+_SHORTEST_WAIT_US: Final = 2 * SECOND
+"""A job needs up to this time for its nodes even if nothing is in its way."""
+_EARLIEST_TEST_US: Final = 5 * SECOND
+"""By this time, controllers have created a job's Pods, and have reacted to a change."""
+_LATEST_TEST_US: Final = 60 * SECOND
+
+
+class _Test(NamedTuple):
+    """A job is to be tested between two times. `changes` are the reason; the start of a wait has none."""
+
+    latest: int
+    earliest: int
+    job: Ref
+    changes: Sequence[Change] = ()
+
+
+def jobs_stuck_at_end(period: Period, search: HarmSearch) -> Iterator[Victim]:
+    end = period.end
+    many = ManyJobs(end.cluster, end.state, end.now)
+    jobs = [job for job in all_jobs(end.cluster, end.state, None) if search.sees(job.subject)]
+    for job in search.until_deadline("present jobs", jobs):
+        if victim := _victim_if_stuck(many, job, JobHarm.CANNOT_START, search):
+            yield victim._replace(first_remedy=partial(first_remedy_of, end, job))
+
+
+def first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
+    """Return the first remedy that `why` gives for a job."""
+    return next(iter(job_conclusions(Case(end.cluster, end.state, end.now, job), budget).remedies), None)
+
+
+def jobs_stuck_earlier(
+    period: Period,
+    rows: Iterable[JobRow],
+    operations: Sequence[Operation],
+    still_stuck: Iterable[Victim],
+    search: HarmSearch,
+) -> Iterator[Victim]:
+    """Yield the jobs that an operation kept from starting, unless the test at the end has shown that."""
+    explained_since = {
+        victim.job: max(each.changes[-1].at for each in victim.operations)
+        for victim in still_stuck
+        if victim.operations
+    }
+    tests = [
+        test
+        for row in rows
+        for begin, end in _waits_of(row, period)
+        for test in _tests_of_wait(row.ref, begin, end, operations)
+        if end < period.end.now or test.latest < explained_since.get(row.ref, end)
+    ]
+    cluster = period.end.cluster
+    state: State | None = None
+    for now, due in search.until_deadline("moments at which jobs waited", _by_shared_time(tests)):
+        position = min(cluster.log.position_at(now), period.until.position)
+        state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
+        many = ManyJobs(cluster, state, now)
+        for job in dict.fromkeys(test.job for test in due if _is_needed(test, many.case_of(test.job))):
+            victim = _victim_if_stuck(many, job, JobHarm.COULD_NOT_START, search)
+            if victim is not None and victim.operations:
+                yield victim
+
+
+def _victim_if_stuck(many: ManyJobs, job: Ref, harm: JobHarm, search: HarmSearch) -> Victim | None:
+    with search.examining(job):
+        case = many.case_of(job)
+        if is_counted_by_its_jobs(case) or is_obviously_running(case):
+            return None
+        case, findings = many.run_checks(case)
+        shown, prospect = shown_findings_and_prospect(case, findings)
+        if prospect is None or prospect.outlook is not Outlook.STUCK:
+            return None
+        blame = _blame_once_for_equal_jobs(case, search) if prospect.needs_repair else Blame()
+        if CUT_SHORT in blame.limits:
+            search.note_doubts(job, [CUT_SHORT])
+            return None
+        return Victim(job, harm, Moment(case.state.position, case.now), shown[0].summary, blame.operations)
+    return None
+
+
+def _blame_once_for_equal_jobs(case: Case, search: HarmSearch) -> Blame:
+    """Equal jobs share a blame of the cluster's changes. Each has its own last run to differ from."""
+
+    def search_blame(listed: Case) -> Blame:
+        alone = replace(listed, shared=None)
+        findings = with_stalled_jobs_in_the_way(alone, findings_of(alone))
+        return blame_of(alone, findings, search.new_budget())
+
+    shared = representative_case(case).cached(search_blame, blame_of)
+    if shared.changes and not any(change.ref.namespace for change in shared.changes):
+        return shared
+    return case.cached(search_blame, blame_of)
+
+
+def _waits_of(row: JobRow, period: Period) -> Iterator[tuple[int, int]]:
+    """Yield the times in the period in which a job lacked nodes, with overlapping times joined."""
+    first = max(period.since.now, period.end.cluster.log.head_before_start().at)
+    last = period.end.now
+    spans = [(row.created, row.bound or row.lifecycle.ended), *row.waits_after_stops]
+    spans += ((each.begin, each.end) for each in row.waiting)
+    joined: list[tuple[int, int]] = []
+    for begin, end in sorted((max(begin, first), min(end or last, last)) for begin, end in spans):
+        if joined and begin <= joined[-1][1]:
+            joined[-1] = joined[-1][0], max(joined[-1][1], end)
+        else:
+            joined.append((begin, end))
+    return ((begin, end) for begin, end in joined if end - begin > _SHORTEST_WAIT_US)
+
+
+def _tests_of_wait(job: Ref, begin: int, end: int, operations: Sequence[Operation]) -> Iterator[_Test]:
+    if any(each.changes[0].at <= begin < (each.taken_back or end) for each in operations):
+        yield _test_between(job, begin, end)
+    for operation in operations:
+        if changes := [change for change in operation.changes if begin < change.at < end]:
+            over = min(operation.taken_back or end, end)
+            yield _test_between(job, changes[-1].at, over)._replace(changes=changes)
+
+
+def _test_between(job: Ref, begin: int, end: int) -> _Test:
+    """Return a test in the first half of a time. Its end follows the repair, or the deletion of the job."""
+    half = max(end - begin, 0) // 2
+    return _Test(begin + min(half, _LATEST_TEST_US), begin + min(half, _EARLIEST_TEST_US), job)
+
+
+def _by_shared_time(tests: Iterable[_Test]) -> list[tuple[int, list[_Test]]]:
+    """Return the fewest times that suit all tests, in order, each with its tests."""
+    by_time = defaultdict(list)
+    now = -1
+    for test in sorted(tests, key=lambda test: test.latest):
+        if test.earliest > now:
+            now = test.latest
+        by_time[now].append(test)
+    return list(by_time.items())
+
+
+def _is_needed(test: _Test, case: Case) -> bool:
+    job = test.job
+    if job.kind in SCHEDULED_KINDS and record_of(case.state, job.kind, job.key) is None:
+        return False
+    if not (case.job.parts or case.job.pods or case.job.groups):
+        return False
+    return not test.changes or any(_may_block(change, case) for change in test.changes)
+
+
+def _may_block(change: Change, case: Case) -> bool:
+    """Return False for the frequent changes that need no test, such as a label that nothing names."""
+    if change.kind != NODE.name:
+        return bool(change.pods) or change.ref.namespace in ("", case.ref.namespace)
+    match change.fields[0].path if change.fields else ():
+        case ("metadata", "labels" | "annotations", str(key)):
+            return case.state.has_claims(case.job.pods) or canonical_json(key) in case.cached(_rules_of_job)
+        case _:
+            return change.action is not Action.CREATED
+
+
+def _rules_of_job(case: Case) -> bytes:
+    """Return the JSON of a job's objects, and of the cluster-wide objects that can select nodes for it."""
+    job = case.job
+    records = (*job.groups, *{pod.spec.shape: pod for pod in job.pods}.values())
+    own = [*case.manifests_at([each.manifest for each in records]).values()]
+    own += (part.manifest for part in job.parts if part.manifest)
+    return canonical_json(own) + case.cached_for_all_jobs(_cluster_wide_objects)
+
+
+def _cluster_wide_objects(case: Case) -> bytes:
+    kinds = case.state.read_objects.values()
+    return canonical_json([each.manifest for kind in kinds for key, each in kind.items() if "/" not in key])

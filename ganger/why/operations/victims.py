@@ -1,0 +1,82 @@
+"""The jobs that were hurt, and the limits of the search for them."""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import NamedTuple, TypeAlias, TypeVar
+
+from ganger.domain.findings.changes import Operation
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.wording import first_few
+from ganger.history.times.moments import Moment
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.operations.items import JobHarm
+from ganger.why.waiting.failed_checks import CheckGuard
+
+OnProgress: TypeAlias = Callable[[str, int, int], None]
+"""Takes what is being examined, the number that is done, and the total."""
+
+_T = TypeVar("_T")
+
+
+class Victim(NamedTuple):
+    """A job that was hurt, and the `operations` that are to blame, if any."""
+
+    job: Ref
+    harm: JobHarm
+    at: Moment
+    cause: Phrase
+    operations: tuple[Operation, ...]
+    first_remedy: Callable[[SearchBudget], Remedy | None] | None = None
+
+
+class HarmSearch:
+    """What the parts of one search share: the reader, the deadline, and the list of what is unexamined."""
+
+    def __init__(
+        self, sees: Callable[[str], bool], is_late: Callable[[], bool], on_progress: OnProgress
+    ) -> None:
+        self.sees = sees
+        self.is_late = is_late
+        self.on_progress = on_progress
+        self.sentences: list[str] = []
+        self._late_parts: list[str] = []
+        self._jobs_by_reason: defaultdict[str, dict[str, None]] = defaultdict(dict)
+
+    def new_budget(self) -> SearchBudget:
+        return SearchBudget(stop=self.is_late)
+
+    def until_deadline(self, what: str, items: Sequence[_T]) -> Iterator[_T]:
+        """Yield `items` while there is time, and report the progress. `what` names them in the plural."""
+        for done, item in enumerate(items):
+            if self.is_late():
+                self.note_late(f"{len(items) - done} of {len(items)} {what}" if done else f"the {what}")
+                return
+            self.on_progress(what, done, len(items))
+            yield item
+
+    def note_late(self, part: str) -> None:
+        self._late_parts.append(part)
+
+    def note_doubts(self, job: Ref, reasons: Iterable[str]) -> None:
+        for reason in reasons:
+            self._jobs_by_reason[reason][job.key] = None
+
+    @contextmanager
+    def examining(self, job: Ref) -> Iterator[None]:
+        """Let an error in the block cost only the result for `job`."""
+        with CheckGuard(job) as guard:
+            try:
+                yield
+            except BudgetExhausted:
+                self.note_doubts(job, ["the deadline has passed"])
+        if guard.failure is not None:
+            self.note_doubts(job, map(str, guard.failure.summary))
+
+    def unexamined(self) -> Iterator[str]:
+        if self._late_parts:
+            yield f"The deadline has left out {', '.join(self._late_parts)}."
+        for reason, jobs in self._jobs_by_reason.items():
+            yield f"A change that hurt {first_few(list(jobs))} may be missing: {reason}."
+        yield from self.sentences
