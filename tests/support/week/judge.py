@@ -8,7 +8,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, rfc3339_micro
 from support.stopped_jobs.cluster import timestamp
 from support.week.answers import NoAnswer, read_duration, read_number_of_runs, time_of
 from support.week.truth import NEVER, Span, total_length
@@ -169,19 +169,17 @@ def check_page(judge, job):
 
 
 def check_timeline(judge, job):
-    since = timestamp(job.created - 1)
-    rejections = judge.answers.get("rejections", object=job.subject, since=since, limit=1000)["items"]
+    period = {"since": timestamp(job.created - 1), "until": rfc3339_micro(int(judge.truth.now * SECOND))}
+    rejections = judge.answers.get("rejections", object=job.subject, limit=1000, **period)["items"]
     if job.rejections is not None and not job.lag:
         times = {timestamp(time_of(each["time"])) for each in rejections}
         yield "times of rejections", sorted(map(timestamp, job.rejections)), sorted(times)
     if not job.pods:
         return
     subject = _scheduled_subject(job)
-    timeline = judge.answers.get(
-        "timeline", object=subject, since=since, until=timestamp(judge.truth.now), points=2
-    )
+    timeline = judge.answers.get("timeline", object=subject, points=2, **period)
     if subject != job.subject:
-        rejections = judge.answers.get("rejections", object=subject, since=since, limit=1000)["items"]
+        rejections = judge.answers.get("rejections", object=subject, limit=1000, **period)["items"]
     failed = [each["position"] for each in timeline["attempts"] if each["outcome"] != "scheduled"]
     yield "failed attempts", sorted(each["position"] for each in rejections), failed
     for held in timeline["held"]:
