@@ -37,16 +37,22 @@ _FEW_CHANGES: Final = 4
 CUT_SHORT: Final = "the search ended before all changes were tested"
 
 
-def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
-    """Return the changes without which a job could start or wait; none unless it cannot start."""
-    if not findings or case.forked_at is not None or prospect_of(case, findings).outlook is not Outlook.STUCK:
+def blame_of(
+    case: Case, findings: Sequence[Finding], budget: SearchBudget, logged_in: Case | None = None
+) -> Blame:
+    """Return the changes without which a job could start or wait; none unless it cannot start.
+
+    For a job that was submitted on a copy, `logged_in` is a Case of the real log, whose changes are tried.
+    """
+    real = logged_in or case
+    if not findings or real.forked_at is not None or prospect_of(case, findings).outlook is not Outlook.STUCK:
         return Blame()
     try:
         logged = read_lasting_changes(
-            case.cluster, case.state, case.now, budget.raise_if_stopped, case.ref.namespace
+            real.cluster, real.state, real.now, budget.raise_if_stopped, case.ref.namespace
         )
-        grown = grown_services(case, budget.raise_if_stopped)
-        changes = [*logged.changes, *grown, *changes_since_last_run(case)]
+        grown = grown_services(real, budget.raise_if_stopped)
+        changes = [*logged.changes, *grown, *(() if logged_in else changes_since_last_run(case))]
         changes = [change for change in changes if _may_concern(case, change)]
         if not changes:
             return Blame(limits=logged.limits)

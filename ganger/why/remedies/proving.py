@@ -86,11 +86,13 @@ def with_remedies(
     budget: SearchBudget | RemedyCache | None,
     *,
     all_pods: bool = False,
+    blame: Blame | None = None,
 ) -> RemedyResults:
     """Return the findings with remedies searched and tested; without a `budget`, return them untested.
 
     A remedy counts as proved only if nothing blocks the job afterwards. Otherwise it names what still blocks.
     If Pods of a plain Job wait for nodes, it must start the next one, or with `all_pods` all of them.
+    `blame` is given if it is known already.
     """
     if budget is None or not case.level:
         return RemedyResults(list(findings), needs_repair=_needs_repair(case, findings))
@@ -100,8 +102,8 @@ def with_remedies(
     try:
         if isinstance(budget, SearchBudget):
             budget.scale_to_cluster(case.state)
-            return _RemedyTests(case, findings, budget).run()
-        return budget.cached_or_find(case, lambda own: _RemedyTests(case, findings, own).run())
+            return _RemedyTests(case, findings, budget).run(blame)
+        return budget.cached_or_find(case, lambda own: _RemedyTests(case, findings, own).run(blame))
     except PluginError as error:
         if case.level > 1:
             raise
@@ -114,7 +116,7 @@ class _RemedyTests:
         self._not_tried: dict[str, None] = {}
         self._needs_repair = _needs_repair(case, findings)
 
-    def run(self) -> RemedyResults:
+    def run(self, known_blame: Blame | None) -> RemedyResults:
         proposed = self._with_wait_remedy()
         findings = [
             _without_useless_remedies(
@@ -148,7 +150,7 @@ class _RemedyTests:
             with self._skip_search_on_failure("changes to undo"):
                 from ganger.why.blame.search import blame_of
 
-                blame = blame_of(self._case, self._findings, self._budget)
+                blame = known_blame or blame_of(self._case, self._findings, self._budget)
                 findings = self._with_undo_remedy(findings, blame)
         findings = [
             replace(each, remedies=tuple(self._with_effects_and_rivals(each.remedies))) for each in findings

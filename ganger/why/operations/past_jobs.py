@@ -1,0 +1,309 @@
+"""Finds the jobs that may run again, and puts equal jobs together.
+
+A week can have thousands of jobs. So their histories are read in pages, and only digests are kept.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from hashlib import blake2b
+from typing import Any, Final, NamedTuple
+
+from msgspec.json import encode
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD
+from ganger.domain.log import events as ev
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.domain.workloads.jobs.readers.batch import CronJobReader
+from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.history.followed_pods import decode_in_order
+from ganger.history.job_subjects import pods_named_after
+from ganger.history.lives import log_subject_of_job
+from ganger.history.recent_versions import WEEK_US
+from ganger.report.job_index import JOB_CREATOR_KINDS
+from ganger.report.rows import JobRow
+from ganger.report.tracked_pods import SERVICE_PREFIXES
+from ganger.store.chain import StoredEvent
+from ganger.why.blame.series import series_of
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.operations.logged_runs import (
+    KINDS_BY_NAMING_FIELD,
+    first_position_of,
+    is_deleted_with,
+    is_deletion,
+    job_as_submitted,
+    objects_in,
+    objects_named_by,
+    ref_of_row,
+)
+from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
+from ganger.worker.object_views import record_of
+
+CRON_JOB: Final = CronJobReader.declared
+_PAGE: Final = 200
+_TYPES_WITH_OBJECTS: Final = ("Added", "GroupUpdated", "Deleted", "ObjectObserved", "ObjectGone")
+_FIELDS_OF_ONE_RUN: Final = frozenset(("image", "nodeName", "schedule", "ganger.dev/run-seconds"))
+_FIELDS_WITH_LABELS: Final = ("labels", "annotations", "labelSelector")
+_WORDS_OF_CHOICES: Final = ("queue", "priority", "topology")
+"""The value of a label with such a word in its key counts, even if it is also the job's name."""
+_OTHER_SERVICES: Final = ("DaemonSet", "Node", "ReplicaSet", "ReplicationController")
+
+
+class PastJob(NamedTuple):
+    """A job that may run again. `last_run` is None for a CronJob without a run in the week."""
+
+    ref: Ref
+    last_run: JobRow | None
+    ran_once: bool = False
+
+
+class _Named(NamedTuple):
+    """The runs of one name, the oldest first. `likeness` is that of the last run that started."""
+
+    rows: list[JobRow]
+    likeness: Hashable
+
+
+def equal_past_jobs(
+    case: Case, rows: Iterable[JobRow], sees: Callable[[str], bool], stop: Callable[[], None]
+) -> list[list[PastJob]]:
+    """Return the CronJobs, and the jobs of the week that have no run now, in lists of equal jobs.
+
+    The lists with a job that repeats come first. `stop` raises an error to end the reading.
+    """
+    by_series = _runs_by_series(case, rows, sees, stop)
+    equal: dict[Hashable, list[PastJob]] = defaultdict(list)
+    for cron_job in _active_cron_jobs(case):
+        ref = Ref.parse(cron_job.subject)
+        if sees(ref.subject):
+            last, likeness = _last_start_among(case, by_series.get(ref, ()))
+            equal[ref.namespace, _digest(ref, [cron_job]), likeness].append(PastJob(ref, last))
+    for series, names in by_series.items():
+        if series.kind == CRON_JOB.kind.name and CRON_JOB.name in case.state.read_objects:
+            continue
+        last, likeness = _last_start_among(case, names)
+        runs = [row for each in names for row in each.rows]
+        if last is not None and not any(_is_under_way(case, row) for row in runs):
+            ran_once = series.kind not in JOB_CREATOR_KINDS and len(runs) == 1
+            equal[series.namespace, likeness].append(PastJob(ref_of_row(last), last, ran_once))
+    kept = (jobs for jobs in equal.values() if not is_namespace_gone(case, jobs[0].ref.namespace))
+    return sorted(kept, key=lambda jobs: all(job.ran_once for job in jobs))
+
+
+def is_namespace_gone(case: Case, namespace: str) -> bool:
+    """Return whether a namespace was deleted, or is being deleted. A log need not have its namespaces."""
+    record = record_of(case.state, NAMESPACE.name, namespace)
+    if record is not None:
+        return "deletionTimestamp" in case.cluster.manifest_at(record.manifest)["metadata"]
+    return any(case.cluster.log.history(f"{NAMESPACE.name}/{namespace}", until=case.state.position, limit=1))
+
+
+def _active_cron_jobs(case: Case) -> Iterator[RunObject]:
+    for key, stored in sorted(case.state.read_objects.get(CRON_JOB.name, {}).items()):
+        manifest = stored.manifest
+        if (
+            not (manifest.get("spec") or {}).get("suspend")
+            and "deletionTimestamp" not in manifest["metadata"]
+        ):
+            yield RunObject(CRON_JOB.name, key, manifest)
+
+
+def _started_in_week(case: Case, row: JobRow) -> bool:
+    """An earlier start counts if the run lasted into the week, as a group with new Pods each night."""
+    return (
+        row.started is not None and row.started <= case.now and (row.ended or case.now) > case.now - WEEK_US
+    )
+
+
+def _last_start_among(case: Case, names: Iterable[_Named]) -> tuple[JobRow | None, Hashable]:
+    starts = [(row, each.likeness) for each in names for row in each.rows if _started_in_week(case, row)]
+    if not starts:
+        return None, None
+    return max(starts, key=lambda start: _order_of(start[0]))
+
+
+def _order_of(row: JobRow) -> tuple[int, int]:
+    return row.created, first_position_of(row)
+
+
+def _is_under_way(case: Case, row: JobRow) -> bool:
+    """Return whether a run waits or runs at the moment of `case`. Its row also knows later times."""
+    if row.ended is not None and row.ended < case.now:
+        return False
+    ref = ref_of_row(row)
+    if ref.kind in SCHEDULED_KINDS and record_of(case.state, ref.kind, ref.key) is None:
+        return False
+    job = case.for_other_job(ref).job
+    facts = job.parts[0].facts if job.parts else None
+    if facts is not None:
+        return not facts.has_ended
+    return any(map(is_active, job.pods))
+
+
+def _runs_by_series(
+    case: Case, rows: Iterable[JobRow], sees: Callable[[str], bool], stop: Callable[[], None]
+) -> dict[Ref, list[_Named]]:
+    by_name: dict[Ref, list[JobRow]] = defaultdict(list)
+    for row in sorted(rows, key=_order_of):
+        ref = ref_of_row(row)
+        is_service = row.kind in _OTHER_SERVICES or ref.subject.startswith(SERVICE_PREFIXES)
+        if not is_service and first_position_of(row) <= case.state.position and sees(ref.subject):
+            by_name[ref].append(row)
+    last_runs = [_last_start_among(case, [_Named(runs, None)])[0] or runs[-1] for runs in by_name.values()]
+    last_runs.sort(key=first_position_of)
+    histories = _Histories(case, stop)
+    by_series = defaultdict(list)
+    for first in range(0, len(last_runs), _PAGE):
+        for row, series, likeness in histories.compare(last_runs[first : first + _PAGE]):
+            by_series[series].append(_Named(by_name[ref_of_row(row)], likeness))
+    return by_series
+
+
+class _Histories:
+    """Reads as much of many runs as tells them apart."""
+
+    def __init__(self, case: Case, stop: Callable[[], None]) -> None:
+        self._case = case
+        self._stop = stop
+        self._log = case.cluster.log
+        self._cut = self._log.position_before_start()
+        self._children: dict[str, dict[str, set[str]]] = {}
+
+    def compare(self, rows: Sequence[JobRow]) -> Iterator[tuple[JobRow, Ref, Hashable]]:
+        """Yield each of `rows`, which are in the order of the log, with its series and its likeness."""
+        subjects = [log_subject_of_job(ref_of_row(row)) for row in rows]
+        own = self._read(subjects, self._position_before(rows[0]))
+        runs = []
+        for row, subject in zip(rows, subjects, strict=True):
+            after = self._position_before(row)
+            events = [each for each in own.get(subject, ()) if each.position > after]
+            objects = self._objects_of(row, events)
+            runs.append((row, events, objects, self._further_subjects(row, objects)))
+        further = self._read({subject for *_, named in runs for subject in named})
+        for row, events, objects, named in runs:
+            ref = ref_of_row(row)
+            series = _series_or_creator_of(ref, objects)
+            if objects and readers_in(self._case.state)[objects[0].kind].is_service:
+                continue
+            fates = []
+            for subject in named:
+                history = further.get(subject, [])
+                objects += [each for each in objects_in(history) if each.subject == subject][-1:]
+                fates += [is_deleted_with(each, events) for each in history[-1:] if is_deletion(each)]
+            has_pods = any(each.kind not in GROUP_KINDS for each in objects)
+            likeness = row.kind, row.queue, row.needs, row.gpus, _digest(ref, objects), *fates
+            yield row, series, likeness if has_pods else ref
+
+    def _position_before(self, row: JobRow) -> int:
+        first = first_position_of(row)
+        return first - 1 if first > self._cut else 0
+
+    def _objects_of(self, row: JobRow, events: Sequence[ev.Event]) -> list[RunObject]:
+        ref = ref_of_row(row)
+        if ref.kind == COMPOSITE_POD_GROUP.name:
+            parts = self._groups_below(ref)
+        elif ref.kind in SCHEDULED_KINDS:
+            parts = _pods_without_manifest(events)
+        elif (job := job_as_submitted(self._case, row, objects_in(events))) is None:
+            parts = pods_named_after(self._case.cluster, ref)
+        elif b'"containers"' in encode(job.manifest):
+            return [job]
+        else:
+            return [job, *self._objects_in_histories(pods_named_after(self._case.cluster, ref))]
+        own = (each for each in objects_in(events) if each.kind in SCHEDULED_KINDS)
+        return [*own, *self._objects_in_histories(parts)]
+
+    def _objects_in_histories(self, subjects: Iterable[str]) -> Iterator[RunObject]:
+        for events in self._read(subjects).values():
+            yield from (each for each in objects_in(events) if each.kind in SCHEDULED_KINDS)
+
+    def _further_subjects(self, row: JobRow, objects: Sequence[RunObject]) -> list[str]:
+        """Return the deleted objects that a run names. An object that exists is compared by its name."""
+        state = self._case.state
+        named = dict.fromkeys(
+            each for one in objects for each in objects_named_by(one.manifest, row.namespace)
+        )
+        own = {(each.kind, each.key) for each in objects}
+        return [
+            f"{kind}/{key}"
+            for kind, key in named
+            if (kind, key) not in own
+            and record_of(state, kind, key) is None
+            and key not in state.read_objects.get(kind, {})
+        ]
+
+    def _groups_below(self, root: Ref) -> list[str]:
+        """The log has no index by parent, so the week's groups of the namespace are read, but only once."""
+        if root.namespace not in self._children:
+            children = self._children[root.namespace] = defaultdict(set)
+            after = self._log.position_at(self._case.now - WEEK_US)
+            for kind in GROUP_KINDS:
+                groups = self._log.subjects_with_prefix(f"{kind}/{root.namespace}/")
+                for subject, events in self._read(groups, after, (f"{kind}Added",)).items():
+                    for group in objects_in(events):
+                        parent = group.manifest["spec"].get("parentCompositePodGroupName")
+                        children[f"{root.kind}/{root.namespace}/{parent}"].add(subject)
+        tree = [root.subject]
+        for parent in tree:
+            tree += sorted(self._children[root.namespace].get(parent, set()).difference(tree))
+        return tree[1:]
+
+    def _read(
+        self, subjects: Iterable[str], after: int = 0, types: tuple[str, ...] = _TYPES_WITH_OBJECTS
+    ) -> dict[str, list[ev.Event]]:
+        by_subject: dict[str, list[StoredEvent]] = defaultdict(list)
+        until = self._case.state.position
+        for subject, stored in self._log.events_with_their_subject(
+            sorted(subjects), after=after, until=until
+        ):
+            self._stop()
+            if stored.type.endswith(types):
+                by_subject[subject].append(stored)
+        return {subject: decode_in_order(events) for subject, events in by_subject.items()}
+
+
+def _pods_without_manifest(events: Sequence[ev.Event]) -> list[str]:
+    """Return the deleted Pods of a group that were created before the group."""
+    added = {each.payload.key for each in events if isinstance(each.payload, ev.PodAdded)}
+    deleted = {each.payload.key for each in events if isinstance(each.payload, ev.PodDeleted)}
+    return [f"{POD.name}/{key}" for key in deleted - added]
+
+
+def _series_or_creator_of(ref: Ref, objects: Sequence[RunObject]) -> Ref:
+    if not objects or objects[0].subject != log_subject_of_job(ref):
+        return series_of(ref, None)
+    manifest = objects[0].manifest
+    for owner in manifest["metadata"].get("ownerReferences") or ():
+        if owner.get("kind") in JOB_CREATOR_KINDS:
+            return Ref(owner["kind"], ref.namespace, owner["name"])
+    return series_of(ref, manifest)
+
+
+def _digest(job: Ref, objects: Sequence[RunObject]) -> bytes:
+    """Return a digest of `objects` without what only names one run."""
+    subjects = {each.subject for each in objects}
+    marks = {job.name, *(each.name for each in objects), *(each.uid for each in objects)}
+
+    def anonymous(value: Any, field: str, is_label: bool) -> Any:
+        if isinstance(value, dict):
+            is_label = is_label or field in _FIELDS_WITH_LABELS
+            return {
+                key: anonymous(each, key, is_label)
+                for key, each in value.items()
+                if key not in _FIELDS_OF_ONE_RUN
+            }
+        if isinstance(value, list):
+            return [anonymous(each, field, is_label) for each in value]
+        if value not in marks:
+            return value
+        if field in KINDS_BY_NAMING_FIELD:
+            return "" if f"{KINDS_BY_NAMING_FIELD[field]}/{job.namespace}/{value}" in subjects else value
+        is_choice = any(word in field.lower() for word in _WORDS_OF_CHOICES)
+        return "" if is_label and not is_choice else value
+
+    written = []
+    for each in objects:
+        metadata = each.manifest["metadata"]
+        fields = {"labels": metadata.get("labels"), "annotations": metadata.get("annotations")}
+        written.append([each.kind, fields, each.manifest.get("spec"), each.manifest.get("wrapped")])
+    return blake2b(encode(anonymous(written, "", False)), digest_size=16).digest()

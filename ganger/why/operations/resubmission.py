@@ -1,0 +1,229 @@
+"""Submits the next run of one job, alone on a copy, and tells whether it could start.
+
+The job's own object is submitted if it says which Pods it makes. Otherwise the Pods of its last run are.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from msgspec.json import decode
+
+from ganger.domain.errors import Refused
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.finding import Finding, Outlook, Stage
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.workloads.controllers.kueue import queue_name_of
+from ganger.domain.workloads.jobs.job_pod_group import uses_spec_scheduling
+from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.why.blame.past_runs import facts_if_valid
+from ganger.why.case.case import Case
+from ganger.why.checks.submitted_job import findings_at_stages
+from ganger.why.operations.logged_runs import LoggedRun
+from ganger.why.operations.past_jobs import CRON_JOB, PastJob
+from ganger.why.outlook.prospect import findings_left_for_job_alone, prospect_of, prospect_on
+from ganger.why.trial.job_removal import gang_system_of, is_implied_by_pods
+from ganger.why.trial.repeated_runs import (
+    GROUP_KINDS,
+    RunObject,
+    create_job_again,
+    create_pods_again,
+    without_flavor_labels,
+)
+from ganger.why.trial.trial import Trial
+
+_STAGES_BEFORE_PODS: Final = (Stage.QUEUE, Stage.CREATION)
+_FIELDS_OF_CREATED_PODS: Final = ("nodeName", "overhead", "priority", "preemptionPolicy", "schedulingGroup")
+
+
+class TestedRun(NamedTuple):
+    """The result for a next run. Only a run that cannot start has a `case`, on its copy, and `findings`.
+
+    `doubt` says why ganger cannot tell. With `is_stand_in`, `case` is of a made-up job for bare Pods.
+    """
+
+    case: Case | None = None
+    findings: Sequence[Finding] = ()
+    doubt: Phrase = ()
+    is_stand_in: bool = False
+
+
+class Resubmission:
+    """The next run of `job`, whose last run is in the log of `logged`."""
+
+    def __init__(self, logged: Case, job: PastJob) -> None:
+        self._logged = logged
+        self._job = job
+        self._run = None if job.last_run is None else LoggedRun(logged, job.last_run)
+
+    @property
+    def has_earlier_pods(self) -> bool:
+        return self._run is not None and self._run.has_earlier_pods
+
+    def test_on(self, cluster: Case) -> TestedRun:
+        """Submit the run on a copy of `cluster`, which may be a changed copy itself."""
+        doubtful = TestedRun()
+        try:
+            for tested in self._tests(cluster):
+                if tested.case is not None:
+                    return tested
+                if tested.doubt:
+                    doubtful = tested
+        except Refused as error:
+            return TestedRun(doubt=(str(error),))
+        return doubtful
+
+    def _tests(self, cluster: Case) -> Iterator[TestedRun]:
+        if (job := self._job_object) is not None:
+            trial = cluster.trial()
+            create_job_again(trial, job, self._companions_of(job))
+            case = _case_on(cluster, trial, self._job.ref)
+            if _says_what_it_needs(case):
+                yield _judge(case)
+                if not self._has_gang_of_several_parts(case):
+                    return
+        if self._run is None or not self._run.pods:
+            yield TestedRun(doubt=("the log does not say which Pods it needs",))
+        else:
+            yield from self._tests_of_pods(cluster, self._run)
+
+    @cached_property
+    def _job_object(self) -> RunObject | None:
+        last = self._run and self._run.job
+        state = self._logged.state
+        if self._job.ref.kind == CRON_JOB.kind.name:
+            manifest = state.read_objects[CRON_JOB.name][self._job.ref.key].manifest
+            # The log lacks the labels of a jobTemplate, which name the queue.
+            manifest["metadata"]["labels"] = last.manifest["metadata"].get("labels", {}) if last else {}
+            return RunObject(CRON_JOB.name, self._job.ref.key, manifest)
+        if last is None or (facts := facts_if_valid(readers_in(state)[last.kind], last.manifest)) is None:
+            return None
+        is_admitted = queue_name_of(last.manifest) and not facts.suspended
+        return without_flavor_labels(state, last) if is_admitted else last
+
+    def _companions_of(self, job: RunObject) -> list[RunObject]:
+        """Return what was deleted with the job, and its group if ganger cannot make that group itself."""
+        if self._run is None or job.kind == CRON_JOB.name:
+            return []
+        groups = [each for each in self._run.groups if _is_real_group(each)]
+        leaves = [each for each in groups if each.kind == POD_GROUP.name]
+        if len(leaves) > 1 or uses_spec_scheduling(job.manifest):
+            groups = []
+        return [*groups, *self._run.deleted_companions([job, *groups])]
+
+    def _has_gang_of_several_parts(self, case: Case) -> bool:
+        """Return whether only the last Pods show the whole gang, since it has several groups or jobs."""
+        if self._run is None or self._job.ref.kind == CRON_JOB.kind.name:
+            return False
+        groups = [each for each in self._run.groups if each.kind in GROUP_KINDS and not _is_of_kueue(each)]
+        return len(groups) > 1 or (bool(groups) and len(self._run.pods) > (case.job.wanted or 0))
+
+    def _tests_of_pods(self, cluster: Case, run: LoggedRun) -> Iterator[TestedRun]:
+        groups = [each for each in run.groups if not _is_of_kueue(each)]
+        keys = {each.key for each in groups}
+        pods = [pod if pod.group in keys else pod._replace(group=None) for pod in run.pods]
+        is_queued = len(groups) < len(run.groups) or bool(queue_name_of(pods[0].manifest))
+        if is_queued:
+            state = self._logged.state
+            pods = [
+                pod if pod.manifest["spec"].get("schedulingGates") else without_flavor_labels(state, pod)
+                for pod in pods
+            ]
+        companions = run.deleted_companions([*pods, *groups])
+        if cluster.state.observed is not None:
+            yield self._test_creation(cluster, pods, companions)
+        single = {canonical_json(_template_of(pod)): pod for pod in pods if pod.group is None}
+        trial = cluster.trial()
+        members = [pod for pod in pods if pod.group is not None]
+        for ref in create_pods_again(trial, [*members, *single.values()], [*groups, *companions]):
+            yield _judge(_case_on(cluster, trial, ref))
+
+    def _test_creation(
+        self, cluster: Case, pods: Sequence[RunObject], companions: Sequence[RunObject]
+    ) -> TestedRun:
+        """Test bare Pods against quotas and admission. These checks need a job that lacks its Pods."""
+        assert self._job.last_run is not None
+        if len({pod.group for pod in pods}) == 1:
+            pods = pods[: self._job.last_run.needs]
+        job = _stand_in_job(self._job.ref, pods)
+        trial = cluster.trial()
+        create_job_again(trial, job, companions)
+        case = _case_on(cluster, trial, Ref.parse(job.subject))
+        is_queued = bool(queue_name_of(job.manifest))
+        if not is_queued and not any(each.needs_change for each in findings_at_stages(case, Stage.CREATION)):
+            return TestedRun()
+        tested = _judge(case)
+        if tested.case is None:
+            return tested
+        cause = prospect_of(tested.case, tested.findings).remains
+        is_early = cause is not None and cause.stage in _STAGES_BEFORE_PODS
+        return tested._replace(is_stand_in=True) if is_queued or is_early else TestedRun()
+
+
+def _is_of_kueue(group: RunObject) -> bool:
+    return gang_system_of(group.manifest) == "Kueue"
+
+
+def _is_real_group(group: RunObject) -> bool:
+    return not (_is_of_kueue(group) or is_implied_by_pods(group.manifest))
+
+
+def _says_what_it_needs(case: Case) -> bool:
+    job = case.job
+    facts = job.parts[0].facts
+    if facts is None:
+        return False
+    if facts.absent or facts.zero or facts.manager:
+        return True
+    return bool(job.missing) and all(role.template for role in job.missing)
+
+
+def _case_on(cluster: Case, trial: Trial, ref: Ref) -> Case:
+    """Return the Case of a new job. Its `original` has no job, so no message about the last run counts."""
+    nothing = Ref("Job", ref.namespace, "")
+    original = replace(cluster.original or cluster, ref=nothing, shared=None)
+    case = replace(cluster.in_trial_state(trial), ref=ref, level=0, original=original)
+    return case.with_foreign_pods_queued()
+
+
+def _judge(case: Case) -> TestedRun:
+    left = [each for each in findings_left_for_job_alone(case, ()) if each.code != Code.SCHEDULING_MINIMUM]
+    causes = [each for each in left if each.needs_change]
+    doubts = [each for each in left if each.leaves_placement_open]
+    if not (causes or doubts):
+        return TestedRun()
+    findings = [*causes, *(each for each in left if not each.needs_change)]
+    prospect = prospect_of(case, findings) if causes else prospect_on(case, ())
+    if prospect.outlook is Outlook.STUCK and prospect.blocker is None:
+        return TestedRun(case, findings)
+    if prospect.outlook is Outlook.UNKNOWN:
+        reason = prospect.doubt or next(iter(doubts), None) or prospect.remains or causes[0]
+        return TestedRun(doubt=reason.summary)
+    return TestedRun()
+
+
+def _template_of(pod: RunObject) -> Manifest:
+    spec = {key: value for key, value in pod.manifest["spec"].items() if key not in _FIELDS_OF_CREATED_PODS}
+    return {"spec": {**spec, "schedulerName": DEFAULT_SCHEDULER}}
+
+
+def _stand_in_job(ref: Ref, pods: Sequence[RunObject]) -> RunObject:
+    """Return a JobSet that needs `pods` all at once."""
+    roles = []
+    for template, number in Counter(canonical_json(_template_of(pod)) for pod in pods).items():
+        spec = {"parallelism": number, "completions": number, "template": decode(template)}
+        roles.append({"name": f"pods{len(roles) or ''}", "replicas": 1, "template": {"spec": spec}})
+    labels = pods[0].manifest["metadata"].get("labels") or {}
+    manifest = {
+        "apiVersion": "jobset.x-k8s.io/v1alpha2",
+        "kind": "JobSet",
+        "metadata": {"name": ref.name, "namespace": ref.namespace, "labels": labels},
+        "spec": {"replicatedJobs": roles},
+    }
+    return RunObject("JobSet.jobset.x-k8s.io", ref.key, manifest)
