@@ -19,6 +19,7 @@ from ganger.api.kubernetes.fast_path import FastPath
 from ganger.api.pages import routes as pages
 from ganger.api.routers import (
     attempts,
+    changes,
     config,
     diff,
     disagreements,
@@ -111,6 +112,7 @@ def create_app(
         why.router,
         queue.router,
         report.router,
+        changes.router,
         config.router,
         diff.router,
         disagreements.router,

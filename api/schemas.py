@@ -36,6 +36,7 @@ from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Brief, Explanation
 from ganger.why.disagreements.listing import DisagreementList
 from ganger.why.explaining.map_parts import NodeMap
+from ganger.why.operations.items import Changes
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.story.items import StoryPage
 from ganger.why.waiting.overview_items import UnstartedJobs
@@ -313,6 +314,7 @@ _ANSWERS: Final = (
     RejectionPage,
     RejectionCounts,
     Timeline,
+    Changes,
     DisagreementList,
     QuotaListing,
     Report,

@@ -29,9 +29,11 @@ if TYPE_CHECKING:
     from ganger.reproduce.reproduce import Reproduction as Reproduction
     from ganger.whatif.whatif import WhatIf as WhatIf
     from ganger.why.answer.explanation import Explanation as Explanation
+    from ganger.why.operations.items import Changes as Changes
     from ganger.why.story.items import StoryPage as StoryPage
 
 _MODULES = {
+    "Changes": "ganger.why.operations.items",
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
     "GroupQuorum": "ganger.library.state_views",

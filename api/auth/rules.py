@@ -36,7 +36,7 @@ READER_PATHS: Final = (
     _UI_RIGHT.path,
     *(
         f"{_API_ROOT}/{name}"
-        for name in "queue quota report timeline attempts rejections diff log config why".split()
+        for name in "queue quota report timeline attempts rejections changes diff log config why".split()
     ),
 )
 """The non-resource URLs for readers of single namespaces. Their answers name only what the user sees."""

@@ -41,6 +41,7 @@ rules:
   - nonResourceURLs:
       - /ui
       - /ganger/v1/attempts
+      - /ganger/v1/changes
       - /ganger/v1/config
       - /ganger/v1/diff
       - /ganger/v1/log

@@ -40,6 +40,7 @@ from ganger.sources.api_server.opening import needs_kind_discovery
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
 from ganger.whatif.whatif import DEADLINE_S, WhatIf
 from ganger.why.answer.explanation import LEVELS, Explanation
+from ganger.why.operations.items import Changes
 from ganger.why.story.items import StoryPage
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -186,6 +187,26 @@ class OpenedCluster:
             raise CannotDo(f"by: {by!r} {fault}")
         with self._locked_backend() as questions:
             return questions.report(_parse_period(since, until), by=by, namespace=namespace)
+
+    def changes(
+        self,
+        position: int | None = None,
+        *,
+        since: When | None = None,
+        until: When | None = None,
+        all: bool = False,  # noqa: A002 - the option of the command
+        deadline: float | None = None,
+    ) -> Changes:
+        """List the operations that hurt a job in the last 24 hours, or from `since` to `until`.
+
+        With `position`, return that operation with its changes and remedies. If `any_hurt` is false, also
+        read `unexamined`, which says what a gap, a prune or `deadline` seconds left out.
+        """
+        if position is not None and not (isinstance(position, int) and position > 0):
+            raise CannotDo(f"position: {position!r} must be a whole number, at least 1")
+        with self._locked_backend() as questions:
+            period = _parse_period(since, until)
+            return questions.changes(period, position=position, with_harmless=all, deadline=deadline)
 
     def whatif(
         self,

@@ -28,6 +28,7 @@ ANSWERS = {
     "why": ["Brief", "Explanation", "UnstartedJobs"],
     "history": ["HistoryEntry", "LogPage", "StoryPage"],
     "rejections": ["RejectionPage", "RejectionCounts"],
+    "changes": ["Changes"],
     "report": ["Report"],
     "whatif": ["WhatIf", "WhatIfRequest", "TriedHelp"],
     "plan": ["CapacityPlan", "GoalRun", "GoalRecordedWaits"],

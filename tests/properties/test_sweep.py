@@ -40,6 +40,7 @@ ABOUT_CLUSTER = (
     "get nodes",
     "rejections -A --explain --limit 20",
     "disagreements",
+    "changes --all",
     "timeline",
     "plan --workers 1",
     "replay",

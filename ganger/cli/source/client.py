@@ -39,6 +39,7 @@ from ganger.sources.http_client.urls import is_loopback_host, parse_url
 from ganger.store.chain import StoredEvent
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
+from ganger.why.operations.items import Changes
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.waiting.overview_items import UnstartedJobs
@@ -205,6 +206,10 @@ class Client:
 
     def report(self, query: Query) -> Report:
         return self.request("GET", f"{_API_PREFIX}/report", Report, query)
+
+    def changes(self, query: Query, deadline: float) -> Changes:
+        parameters = {**query, "deadline": _format_server_deadline(deadline)}
+        return self.request("GET", f"{_API_PREFIX}/changes", Changes, parameters)
 
     def diff(self, since: str, until: str | None) -> StateDifference:
         """The differences between two points in time; `until` None: now. Raises FromServer."""

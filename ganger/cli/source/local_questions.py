@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from ganger.reproduce.reproduce import Reproduction
     from ganger.whatif.whatif import WhatIf
     from ganger.why.answer.explanation import Explanation
+    from ganger.why.operations.items import Changes
     from ganger.why.quota.listing import QuotaListing
     from ganger.why.story.items import StoryPage
     from ganger.why.waiting.overview_items import UnstartedJobs
@@ -134,6 +135,25 @@ class LocalQuestions:
         return build_report(
             rows, since=since, until=until, by=by, is_shown=lambda each: namespace in (None, each)
         )
+
+    def changes(
+        self, period: PeriodQuery, *, position: int | None, with_harmless: bool, deadline: float | None
+    ) -> "Changes":
+        """Return the operations of a period, or the operation at `position`. Shows progress on a terminal."""
+        from ganger.why.operations.listing import list_changes
+
+        since = parse_moment_option(self.cluster, period.since, "--since", may_precede=True)
+        until = parse_moment_option(self.cluster, period.until, "--until")
+        with progress_bar("reading the changes") as bar:
+            return list_changes(
+                self.cluster,
+                since,
+                until,
+                position=position,
+                with_harmless=with_harmless,
+                deadline=deadline,
+                on_progress=lambda what, done, total: bar(done, total, title=what),
+            )
 
     def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[HistoryEntry]":
         """Return the history entries of `target`, oldest first."""

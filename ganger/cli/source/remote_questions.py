@@ -16,6 +16,7 @@ from ganger.history.rejections import Paging, RejectionFilter
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
 from ganger.why.answer.explanation import Explanation
+from ganger.why.operations.items import Changes
 from ganger.why.story.items import StoryPage
 
 if TYPE_CHECKING:
@@ -48,6 +49,17 @@ class RemoteQuestions:
 
     def report(self, period: PeriodQuery, *, by: GroupBy, namespace: str | None) -> Report:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
+
+    def changes(
+        self, period: PeriodQuery, *, position: int | None, with_harmless: bool, deadline: float | None
+    ) -> Changes:
+        query = {
+            "since": period.since,
+            "until": period.until,
+            "position": None if position is None else str(position),
+            "all": "true" if with_harmless else None,
+        }
+        return self._client.changes(query, math.inf if deadline is None else deadline)
 
     def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[HistoryEntry]:
         return self._client.history(*_parse_history_target(target), **period._asdict())

@@ -1,0 +1,154 @@
+"""The sentences of `ganger changes`, which the terminal, the web page and the MCP tool share."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, datetime, timedelta, tzinfo
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.wording import by_count, count_noun, first_few
+from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperation
+
+EARLIER_HEADING: Final = "Earlier changes that hurt a job in this period"
+
+_HARM_SENTENCES: Final = {
+    JobHarm.CANNOT_START: ("{} cannot start", "{} cannot start"),
+    JobHarm.STOPPED: ("{} was stopped", "{} were stopped"),
+    JobHarm.COULD_NOT_START: ("{} could not start for a time", "{} could not start for a time"),
+    JobHarm.NEXT_RUN: ("the next run of {} cannot start", "the next runs of {} cannot start"),
+    JobHarm.IF_SUBMITTED_AGAIN: ("{} cannot start if submitted again", "{} cannot start if submitted again"),
+}
+"""The sentence for one job, and for several jobs."""
+
+
+class SameHarm(NamedTuple):
+    """Jobs that share a line, since they have the same harm."""
+
+    jobs: Sequence[HurtJob]
+
+    @property
+    def first(self) -> HurtJob:
+        return self.jobs[0]
+
+    @property
+    def subjects(self) -> list[str]:
+        return _distinct_subjects(self.jobs)
+
+    @property
+    def is_only_if_submitted(self) -> bool:
+        return self.first.harm is JobHarm.IF_SUBMITTED_AGAIN
+
+    def describe(self, *, names_all: bool = False) -> str:
+        """Return `ml/a, ml/b, ml/c and 2 more cannot start`."""
+        keys = [Ref.parse(each).key for each in self.subjects]
+        sentence = by_count(len(keys), *_HARM_SENTENCES[self.first.harm])
+        return sentence.format(", ".join(keys) if names_all else first_few(keys))
+
+
+def _distinct_subjects(jobs: Iterable[HurtJob]) -> list[str]:
+    return list(dict.fromkeys(each.job for each in jobs))
+
+
+def group_by_harm(operation: ListedOperation) -> list[SameHarm]:
+    """Group the victims of an operation, the worst harm first."""
+    groups = ([each for each in operation.hurt if each.harm is harm] for harm in JobHarm)
+    return [SameHarm(jobs) for jobs in groups if jobs]
+
+
+def group_by_cause(operation: ListedOperation) -> list[SameHarm]:
+    """Like `group_by_harm`, but the jobs of a group also share their cause and their remedy."""
+    groups: dict[object, list[HurtJob]] = {}
+    for same in group_by_harm(operation):
+        for job in same.jobs:
+            groups.setdefault((job.harm, job.cause, job.remedy), []).append(job)
+    return [SameHarm(jobs) for jobs in groups.values()]
+
+
+def in_listed_order(operations: Iterable[ListedOperation]) -> list[ListedOperation]:
+    """Move the operations to the end whose only victims may never be submitted again."""
+    return sorted(operations, key=_hurts_only_if_submitted)
+
+
+def _hurts_only_if_submitted(operation: ListedOperation) -> bool:
+    return {each.harm for each in operation.hurt} == {JobHarm.IF_SUBMITTED_AGAIN}
+
+
+class ChangesWording:
+    """Words one answer. Times are in `zone`; None is the zone of this machine."""
+
+    def __init__(self, answer: Changes, zone: tzinfo | None = UTC) -> None:
+        self._answer = answer
+        self._zone = zone
+
+    def period(self) -> str:
+        """Return `from 1 Jan 18:00 to 2 Jan 07:30 UTC`."""
+        since = self._parse(self._answer.since.time)
+        until = self._parse(self._answer.until.time)
+        return f"from {_with_day(since)} to {_with_day(until)} {until:%Z}"
+
+    def headline(self) -> str:
+        """Say how many operations of the period have hurt how many jobs."""
+        operations = self._answer.operations
+        harmful = [each for each in operations if each.hurt and not _hurts_only_if_submitted(each)]
+        if harmful:
+            entries = (job for each in harmful for job in each.hurt)
+            jobs = _distinct_subjects(job for job in entries if job.harm is not JobHarm.IF_SUBMITTED_AGAIN)
+            result = f"{count_noun(len(harmful), 'change')} hurt {count_noun(len(jobs), 'job')}"
+        elif ended := _distinct_subjects(job for each in operations for job in each.hurt):
+            result = f"{count_noun(len(ended), 'job')} cannot start if submitted again"
+        elif count := len(operations) + self._answer.other_operations:
+            result = f"no harm found in {count_noun(count, 'change')}"
+        else:
+            result = "no change found"
+        return f"Changes {self.period()}: {self._qualified(result)}."
+
+    def when(self, operation: ListedOperation) -> str:
+        """Return `21:02-21:20`, or only one time if the operation ended in the same minute."""
+        since = self._parse(operation.since)
+        until = self._parse(operation.until)
+        start = self.time(operation.since)
+        return start if _with_day(since) == _with_day(until) else f"{start}-{until:%H:%M}"
+
+    def time(self, time: str) -> str:
+        """Return `21:02`. The day is added, unless the time is in a period of at most one day."""
+        moment = self._parse(time)
+        oldest = min(moment, self._parse(self._answer.since.time))
+        is_unique = self._parse(self._answer.until.time) - oldest < timedelta(days=1, minutes=1)
+        return f"{moment:%H:%M}" if is_unique else _with_day(moment)
+
+    def what(self, operation: ListedOperation) -> str:
+        if operation.taken_back is None:
+            return operation.summary
+        return f"{operation.summary} (taken back at {self.time(operation.taken_back)})"
+
+    def no_harm(self) -> str:
+        return self._qualified("no harm found")
+
+    def unexplained(self) -> str:
+        """Name the stuck jobs for which no change is to blame; empty if there are none."""
+        if not self._answer.unexplained:
+            return ""
+        lead = "No examined change" if self._answer.unexamined else "No change"
+        return f"{lead} explains why {SameHarm(self._answer.unexplained).describe()}."
+
+    def others(self) -> str:
+        """Count the operations without victims; empty if there are none, or the headline counts them."""
+        operations = self._answer.operations
+        count = self._answer.other_operations + sum(not each.hurt for each in operations)
+        if not count or not any(each.hurt for each in operations):
+            return ""
+        return f"{count_noun(count, 'other change')}: {self.no_harm()}."
+
+    def limits(self) -> Iterator[str]:
+        """Yield a sentence for each part that was not examined, and then the notes."""
+        yield from (f"Not examined: {each}" for each in self._answer.unexamined)
+        yield from (f"Note: {each}" for each in self._answer.notes)
+
+    def _qualified(self, result: str) -> str:
+        return f"{result}, but not all was examined" if self._answer.unexamined else result
+
+    def _parse(self, time: str) -> datetime:
+        return datetime.fromisoformat(time).astimezone(self._zone)
+
+
+def _with_day(moment: datetime) -> str:
+    return f"{moment.day} {moment:%b %H:%M}"
