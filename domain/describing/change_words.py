@@ -63,10 +63,15 @@ def _describe_action(change: Change) -> str:
             return f"was {change.action}"
         case Action.UPDATED:
             return describe_field(change.kind, change.fields[0]) if change.fields else "changed"
+        case Action.GREW if change.enlarges_pods:
+            field = change.fields[0]
+            return f"went from {field.before} to {field.after} {field.path[-1]} per Pod"
         case Action.GREW if change.ref.kind == "Pod":
             return "was created"
         case Action.GREW:
-            pods = count_noun(change.pods_before + len(change.pods), "Pod")
+            pods = count_noun(
+                change.pods_before + len(change.pods) if change.pods else change.pods_after, "Pod"
+            )
             return f"grew from {change.pods_before} to {pods}" if change.pods_before else f"started {pods}"
         case Action.RESUBMITTED:
             return _compare_with_last_run(change.fields[0])

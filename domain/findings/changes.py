@@ -36,7 +36,7 @@ class Action(enum.StrEnum):
     UPDATED = "updated"
     DELETED = "deleted"
     GREW = "grew"
-    """A service came, or got more Pods."""
+    """A service came, or got more Pods. With a field, such as `requests.cpu`, its Pods got larger."""
     RESUBMITTED = "resubmitted"
     """A job differs from its last run that started."""
 
@@ -56,15 +56,22 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     manifest: Manifest | None = None
     """The object that was created or deleted."""
     pods: tuple[str, ...] = ()
-    """The keys of the Pods by which a service grew."""
+    """The keys of the Pods by which a service grew, or that got larger."""
     pods_before: int = 0
     """How many Pods that service had before."""
+    pods_after: int = 0
+    """How many Pods it wanted then, with those that it has lost since or that got no node."""
+    taken_back: int | None = None
     other_nodes: int = 0
     """How many other nodes had the same change of a label, which need not be undone."""
     last_run: Ref | None = None
     """The run from which a job differs."""
     bare_pods: tuple[str, ...] = ()
     """The keys of the Pods without a controller that differ from that run."""
+
+    @property
+    def enlarges_pods(self) -> bool:
+        return self.action is Action.GREW and bool(self.fields)
 
     @property
     def identity(self) -> Hashable:

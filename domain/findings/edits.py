@@ -47,6 +47,14 @@ class RecreateObjects(msgspec.Struct, frozen=True):
     rewrite: Rewrite
 
 
+class ShrinkPod(msgspec.Struct, frozen=True):
+    """An edit that lowers a Pod's request to at most `quantity`. It stands for a rollout on the same node."""
+
+    key: str
+    resource: str
+    quantity: str
+
+
 class SubmitAgain(msgspec.Struct, frozen=True):
     """An edit that deletes a job, and submits it again with the other edits of the request.
 
@@ -63,4 +71,6 @@ class Configure(msgspec.Struct, frozen=True):
     document: Manifest
 
 
-Edit: TypeAlias = PutObject | DeleteObject | ChangeObject | RecreateObjects | SubmitAgain | Configure
+Edit: TypeAlias = (
+    PutObject | DeleteObject | ChangeObject | RecreateObjects | ShrinkPod | SubmitAgain | Configure
+)

@@ -76,6 +76,31 @@ def effective_requests(spec: Mapping[str, Any], *, unstated: Quantities | None =
     return {name: amount for name, amount in _in_base_units(total).items() if amount}
 
 
+def lower_request(spec: dict[str, Any], resource: str, quantity: Number) -> None:
+    """Change `spec` so that its effective request is at most `quantity`. The last containers lose first."""
+    overhead = parse_amounts(spec.get("overhead") or {}).get(resource, 0)
+    left = max(parse_amounts({resource: quantity})[resource] - overhead, 0)
+    _lower_own_request(spec, resource, left)
+    for container in spec.get("initContainers") or ():
+        taken = _lower_own_request(container, resource, left)
+        if is_sidecar(container):
+            left -= taken
+    for container in spec.get("containers") or ():
+        left -= _lower_own_request(container, resource, left)
+
+
+def _lower_own_request(owner: dict[str, Any], resource: str, most: int) -> int:
+    """Lower the request of a container or of a Pod itself, with an equal limit. Return the new request."""
+    requested = _in_base_units(_milli_requests(owner)).get(resource, 0)
+    if requested <= most:
+        return requested
+    for side in ("requests", "limits"):
+        quantities = owner["resources"].get(side) or {}
+        if parse_amounts(quantities).get(resource) == requested:
+            owner["resources"][side] = quantities | {resource: to_quantity(resource, most)}
+    return most
+
+
 def is_sidecar(container: Mapping[str, Any]) -> bool:
     """Whether an init container goes on running with the containers (KEP-753)."""
     return container.get("restartPolicy") == "Always"

@@ -72,7 +72,9 @@ def _visible_writer(writer: str | None, audience: Audience) -> str | None:
 def _render_hidden_change(change: Change, audience: Audience) -> BlamedChange:
     """Return only the kind, the action and the time, as a tenant sees them of any other object."""
     verb = f"was {change.action.value}"
-    if change.action is Action.GREW:
+    if change.enlarges_pods:
+        verb = "got larger" if change.ref.kind == "Pod" else "got larger Pods"
+    elif change.action is Action.GREW:
         verb = "was created" if change.ref.kind == "Pod" else "got more Pods"
     text = audience.render((change.ref, f" {verb}"))
     return BlamedChange(time=rfc3339_micro(change.at), action=change.action.value, text=text, summary=text)

@@ -1,15 +1,13 @@
 """Finds the services that came or grew in the last seven days. A service is a job whose Pods never end.
 
 If the log has the service's object, its number of wanted Pods shows the growth. Otherwise, as for a
-DaemonSet, the Pods show it: a Pod that replaced another counts as old as that one.
+DaemonSet, the Pods show it: a Pod that replaced another counts as old as that one. A service also grows
+if its Pods get larger.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Final, NamedTuple
-
-from msgspec import UNSET
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from ganger.domain.describing.field_changes import changed_fields
 from ganger.domain.describing.writers import writer_of
@@ -17,61 +15,97 @@ from ganger.domain.findings.changes import Action, Change
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodAdded, PodUpdated
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.wanted_pods import SUMMARY
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.history.followed_pods import decode_in_order, follow_pods
+from ganger.domain.workloads.jobs.registry import READERS, readers_in
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
-from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.blame.larger_pods import Resize, differ_from_templates, enlargements_of, template_resizes
+from ganger.why.blame.service_pods import OLD, DatedPod, Moment, dated_pods
+from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
-from ganger.worker.object_views import manifest_in
 
 _BURST_US: Final = 10 * SECOND
 """New Pods that follow each other within this time are one growth."""
 _REPLACEMENT_US: Final = 600 * SECOND
 """A Pod that comes later than this after another was deleted does not replace it."""
-_MAX_NAME_PREFIX: Final = 58
-"""An API server cuts a longer `generateName`."""
 
 
 class _Growth(NamedTuple):
-    """A step by which a service went from `before` to `after` Pods."""
+    """A step by which a service went from `before` to `after` Pods. It has lost `lost` of these since."""
 
     position: int
     at: int
     before: int
     after: int
     writer: str | None = None
+    lost: int = 0
+    taken_back: int | None = None
+
+    def after_fall_to(self, wanted: int, at: int) -> "_Growth":
+        if self.taken_back is not None:
+            return self
+        lost = max(self.lost, self.after - max(wanted, self.before))
+        return self._replace(lost=lost, taken_back=at if wanted <= self.before else None)
 
 
 def grown_services(case: Case, stop: Callable[[], None]) -> list[Change]:
     """Return each growth whose Pods are still on nodes, the oldest first. `stop` raises to end the search."""
+    week = RecentVersions(case.cluster.log, case.state, case.now, stop)
+    return [change for change in growths_of_services(case, week) if change.pods]
+
+
+def growths_of_services(case: Case, week: RecentVersions, *, of_all: bool = False) -> list[Change]:
+    """Return the growths in `week`, the oldest first, with those that were taken back or got no node.
+
+    `of_all` includes the services that have no new Pod on a node now, as far as the log has their objects.
+    """
     if is_dump(case.cluster, case.state):
         return []
-    week = RecentVersions(case.cluster.log, case.state, case.now, stop)
+    services = _services_with_new_pods(case, week)
+    kinds = dict(_logged_services(case)) if of_all else {}
+    kinds |= {service: kind for service in services if (kind := _kind_with_wanted_pods(case, service))}
     changes: list[Change] = []
-    without_object = {}
-    for service, pods in _services_with_new_pods(case, week).items():
-        kind = _kind_with_wanted_pods(case, service)
-        if kind is None:
-            without_object[service] = pods
+    edits: dict[Ref, list[Resize]] = {}
+    followed = {service: pods for service, pods in services.items() if service not in kinds}
+    for service, kind in kinds.items():
+        versions = list(week.of_objects(kind, [service.key]))
+        if service not in services and not _is_top_level(versions):
             continue
-        growths = _growths_of_object(week, week.of_objects(kind, [service.key]))
+        pods = services.get(service, [])
         bound = [pod for pod in pods if pod.node is not None and _stays(pod)]
-        changes += _changes_of(kind, service, growths, bound)
-    for service, lives in _dated_pods(case, week, without_object).items():
-        changes += _changes_by_pods(week, service, lives)
+        changes += _changes_of(kind, service, _growths_of_object(week, versions), bound)
+        reader = readers_in(case.state)[kind]
+        edits[service] = list(template_resizes(reader, versions))
+        stored = case.state.read_objects.get(kind, {}).get(service.key)
+        if edits[service] or (stored and differ_from_templates(reader, stored.manifest, bound)):
+            followed[service] = pods or list(case.for_other_job(service).job.pods if stored else ())
+    for service, lives in dated_pods(case, week, followed).items():
+        week.stop()
+        changes += enlargements_of(kinds.get(service, service.kind), service, lives, edits.get(service, ()))
+        if service not in kinds:
+            changes += _changes_by_pods(week, service, lives)
     return sorted(changes, key=lambda change: change.position)
 
 
+def _logged_services(case: Case) -> Iterator[tuple[Ref, str]]:
+    """Yield each Deployment or the like in the log, and its kind with the API group."""
+    for reader in READERS:
+        if reader.rolls_out:
+            for subject in case.cluster.log.subjects_with_prefix(f"{reader.declared.kind.name}/"):
+                yield Ref.parse(subject), reader.declared.name
+
+
+def _is_top_level(versions: Iterable[Version]) -> bool:
+    return any(not each.manifest["metadata"].get("ownerReferences") for each in versions if each.manifest)
+
+
 def _services_with_new_pods(case: Case, week: RecentVersions) -> dict[Ref, list[Pod]]:
-    """Return all Pods of each service that has a new Pod on a node, the oldest first."""
+    """Return all Pods of each service that has a new or edited Pod on a node, the oldest first."""
     services = set()
     for pod in case.state.bound_pods():
         week.stop()
-        if week.is_new(pod.arrival, pod.created_us) and not pod_will_end(case, pod):
+        is_edited = pod.manifest > max(pod.arrival, week.after)
+        if (is_edited or week.is_new(pod.arrival, pod.created_us)) and not pod_will_end(case, pod):
             services.add(case.job_of(pod))
     namespaces = {service.namespace for service in services}
     nearby = (pod for pod in case.state.pods.values() if pod.namespace in namespaces)
@@ -89,17 +123,19 @@ def _stays(pod: Pod) -> bool:
 def _changes_of(kind: str, service: Ref, growths: Iterable[_Growth], pods: Sequence[Pod]) -> Iterator[Change]:
     """Give each growth its part of `pods`, which are in the order of their age."""
     for growth in growths:
-        if added := tuple(pod.key for pod in pods[growth.before : growth.after] if pod.node is not None):
-            yield Change(
-                action=Action.GREW,
-                kind=kind,
-                ref=service,
-                position=growth.position,
-                at=growth.at,
-                writer=growth.writer,
-                pods=added,
-                pods_before=growth.before,
-            )
+        lasting = pods[growth.before : growth.after - growth.lost]
+        yield Change(
+            action=Action.GREW,
+            kind=kind,
+            ref=service,
+            position=growth.position,
+            at=growth.at,
+            writer=growth.writer,
+            pods=tuple(pod.key for pod in lasting if pod.node is not None),
+            pods_before=growth.before,
+            pods_after=growth.after,
+            taken_back=growth.taken_back,
+        )
 
 
 def _kind_with_wanted_pods(case: Case, service: Ref) -> str | None:
@@ -117,8 +153,8 @@ def _wanted_pods(manifest: Manifest) -> int | None:
     return None if manifest["metadata"].get("deletionTimestamp") else wanted
 
 
-def _growths_of_object(week: RecentVersions, versions: Iterable[Version]) -> list[_Growth]:
-    """Return the rises of the wanted Pods, as far as they were not taken back."""
+def _growths_of_object(week: RecentVersions, versions: Sequence[Version]) -> list[_Growth]:
+    """Return the rises of the wanted Pods."""
     growths: list[_Growth] = []
     previous: Manifest | None = None
     before = 0
@@ -126,9 +162,7 @@ def _growths_of_object(week: RecentVersions, versions: Iterable[Version]) -> lis
         if manifest is None or (wanted := _wanted_pods(manifest)) is None:
             continue
         if wanted < before:
-            growths = [
-                each._replace(after=min(each.after, wanted)) for each in growths if each.before < wanted
-            ]
+            growths = [each.after_fall_to(wanted, event.at) for each in growths]
         elif previous is None and week.is_creation(event, manifest):
             growths.append(_Growth(event.position, event.at, 0, wanted, writer_of(event, None)))
         elif previous is not None and wanted > before:
@@ -137,110 +171,33 @@ def _growths_of_object(week: RecentVersions, versions: Iterable[Version]) -> lis
             writer = writers.pop() if len(writers) == 1 else None
             growths.append(_Growth(event.position, event.at, before, wanted, writer))
         previous, before = manifest, wanted
+    if versions and versions[-1].manifest is None:
+        return [each.after_fall_to(0, versions[-1].event.at) for each in growths]
     return growths
 
 
-class _Moment(NamedTuple):
-    """The event with which a Pod was created, or ended."""
-
-    position: int
-    at: int
-    writer: str | None = None
-
-
-_OLD: Final = _Moment(0, 0)
-
-
-@dataclass
-class _DatedPod:
-    """A Pod that has an `end`, or a `pod` that stays. `origin` is its creation, or that of a predecessor."""
-
-    origin: _Moment
-    node: str | None = None
-    end: _Moment | None = None
-    pod: Pod | None = None
-
-
-def _dated_pods(
-    case: Case, week: RecentVersions, services: Mapping[Ref, Sequence[Pod]]
-) -> dict[Ref, list[_DatedPod]]:
-    """Return the Pods that each service has, or has had in the week."""
-    service_of = {pod.subject: service for service, pods in services.items() for pod in pods}
-    for service, pods in services.items():
-        if service.kind not in SCHEDULED_KINDS:
-            manifests = case.manifests_at([pod.manifest for pod in pods])
-            owners = set(map(_owner_name, manifests.values()))
-            service_of |= dict.fromkeys(_former_pods(case, week, service.namespace, owners), service)
-    history = []
-    for _, stored in week.log.events_with_their_subject(list(service_of), until=case.state.position):
-        week.stop()
-        history.append(stored)
-    events = {event.position: event for event in decode_in_order(history)}
-    followed = follow_pods(case.cluster, list(events.values()))
-    last_positions = {life.uid: position for position, (life, _) in followed.stages.items()}
-    dated: dict[Ref, list[_DatedPod]] = defaultdict(list)
-    for life in followed.lives:
-        pod = _DatedPod(_OLD, life.node)
-        if week.is_new(life.position, life.created) and (added := events.get(life.position)):
-            pod.origin = _Moment(added.position, added.at, writer_of(added, None))
-        if life.ended is None:
-            pod.pod = case.state.pods.get(life.key)
-        else:
-            pod.end = _Moment(last_positions[life.uid], life.removed or case.now)
-        if life.removed is None or last_positions[life.uid] > week.after:
-            dated[service_of[f"Pod/{life.key}"]].append(pod)
-    return dated
-
-
-def _owner_name(pod: Mapping[str, Any]) -> str:
-    """Return the name of the Pod's controller, which a rollout keeps; without one, that of the Pod."""
-    metadata = OwnerMetadata.from_metadata(pod["metadata"])
-    if not metadata.owners:
-        return str(pod["metadata"]["name"])
-    return (metadata.parent_by_labels(metadata.owners[0]) or metadata.owners[0]).name
-
-
-def _former_pods(case: Case, week: RecentVersions, namespace: str, owners: set[str]) -> Iterator[str]:
-    """Yield the subjects of the Pods of `owners` that were deleted in the week. They begin with that name."""
-    log, until = week.log, case.state.position
-    prefixes = {f"Pod/{namespace}/{owner[:_MAX_NAME_PREFIX]}" for owner in owners}
-    pods = sorted({pod for prefix in prefixes for pod in log.subjects_with_prefix(prefix)})
-    gone = [pod for pod in pods if pod.removeprefix("Pod/") not in case.state.pods]
-    recent = set()
-    for subject, _ in log.events_with_their_subject(gone, after=week.after, until=until):
-        week.stop()
-        recent.add(subject)
-    for subject, stored in log.events_with_their_subject(sorted(recent), until=until):
-        week.stop()
-        event = EVENT_READER.decode_event(stored.type, stored.line)
-        payload = event.payload
-        has_manifest = isinstance(payload, PodAdded | PodUpdated) and payload.object is not UNSET
-        if has_manifest and _owner_name(manifest_in(event)) in owners:
-            yield subject
-
-
-def _changes_by_pods(week: RecentVersions, service: Ref, lives: Sequence[_DatedPod]) -> Iterator[Change]:
+def _changes_by_pods(week: RecentVersions, service: Ref, lives: Sequence[DatedPod]) -> Iterator[Change]:
     if service.kind == "DaemonSet":
         _date_by_node(week, lives)
     else:
         _date_by_count(lives)
     staying = sorted((each for each in lives if each.pod), key=lambda each: each.origin.position)
     growths: list[_Growth] = []
-    previous = _OLD
+    previous = OLD
     for count, origin in enumerate(each.origin for each in staying):
         if growths and origin.at - previous.at <= _BURST_US:
             growths[-1] = growths[-1]._replace(after=count + 1)
-        elif origin is not _OLD:
+        elif origin is not OLD:
             growths.append(_Growth(origin.position, origin.at, count, count + 1, origin.writer))
         previous = origin
     return _changes_of(service.kind, service, growths, [each.pod for each in staying if each.pod])
 
 
-def _date_by_node(week: RecentVersions, lives: Sequence[_DatedPod]) -> None:
+def _date_by_node(week: RecentVersions, lives: Sequence[DatedPod]) -> None:
     """Date a DaemonSet's Pod as the first on its node; on a node that joined later, as the first of all."""
     oldest_first = sorted(lives, key=lambda life: life.origin.position)
     first = oldest_first[0].origin
-    first_on_node: dict[str | None, _Moment] = {}
+    first_on_node: dict[str | None, Moment] = {}
     for life in oldest_first:
         node = week.state.node_records.get(life.node or "")
         has_joined = node is None or (
@@ -249,14 +206,14 @@ def _date_by_node(week: RecentVersions, lives: Sequence[_DatedPod]) -> None:
         life.origin = first if has_joined else first_on_node.setdefault(life.node, life.origin)
 
 
-def _date_by_count(lives: Sequence[_DatedPod]) -> None:
+def _date_by_count(lives: Sequence[DatedPod]) -> None:
     """Date the n-th oldest Pod that stays by the creation since which the service has had n Pods.
 
     A short dip does not count, so a rollout or a replaced Pod changes no date.
     """
     steps = [(life.origin, True) for life in lives] + [(life.end, False) for life in lives if life.end]
     count = 0
-    reached: dict[int, _Moment] = {}
+    reached: dict[int, Moment] = {}
     left_at: dict[int, int] = {}
     for moment, is_creation in sorted(steps, key=lambda step: step[0].position):
         if is_creation:

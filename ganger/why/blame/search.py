@@ -214,7 +214,7 @@ def _overwriting_changes(newest_first: Sequence[Change]) -> dict[int, int]:
         whole_object = change.kind, change.ref
         if change.action is Action.DELETED:
             latest[whole_object] = index
-        elif change.action is Action.UPDATED:
+        elif change.action is Action.UPDATED or change.enlarges_pods:
             field = whole_object, change.fields[0].path
             if (later := latest.get(field, latest.get(whole_object))) is not None:
                 overwritten_by[index] = later

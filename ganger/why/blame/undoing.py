@@ -11,7 +11,7 @@ from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.describing.field_changes import undo_field
 from ganger.domain.errors import Refused
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
-from ganger.domain.findings.edits import Configure, Manifest
+from ganger.domain.findings.edits import Configure, Manifest, ShrinkPod
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, Payload
 from ganger.domain.log.observed_events import ObjectGone, ObjectObserved
@@ -63,6 +63,22 @@ def current_manifests(case: Case, objects: Collection[ObjectKey]) -> dict[Object
     return manifests
 
 
+def added_pods(changes: Iterable[Change]) -> set[str]:
+    """Return the keys of the Pods by which services grew."""
+    return {key for change in changes if not change.enlarges_pods for key in change.pods}
+
+
+def shrinking_edits(changes: Iterable[Change], removed: Collection[str]) -> list[ShrinkPod]:
+    """Return the edits that give larger Pods their old size, except the `removed` Pods."""
+    return [
+        ShrinkPod(key, str(change.fields[0].path[-1]), change.fields[0].before)
+        for change in changes
+        if change.enlarges_pods
+        for key in change.pods
+        if key not in removed
+    ]
+
+
 class UndoneCopies:
     """Makes copies of `base` on which some of `changes` are undone.
 
@@ -78,13 +94,14 @@ class UndoneCopies:
     def _start_again(self) -> None:
         self._trial = self._base.trial()
         self._removed_pods: set[str] = set()
+        self._shrunk: set[ShrinkPod] = set()
         self._manifests = dict(self._today)
         self._undone: dict[ObjectKey, list[Change]] = {}
 
     def case_without(self, changes: Sequence[Change]) -> Case | None:
         """Return the job's Case without `changes`; None if the result is not valid."""
         by_object = changes_by_object(changes)
-        self._remove_pods({key for change in changes for key in change.pods})
+        self._undo_growths(changes)
         self._restore_objects(by_object)
         trial = self._trial.fork()
         try:
@@ -96,14 +113,20 @@ class UndoneCopies:
             return undo_job_changes(case, of_job)
         return case
 
-    def _remove_pods(self, keys: set[str]) -> None:
-        if not keys >= self._removed_pods:
+    def _undo_growths(self, changes: Sequence[Change]) -> None:
+        keys = added_pods(changes)
+        shrinkings = shrinking_edits(changes, ())
+        if not (keys >= self._removed_pods and self._shrunk.issubset(shrinkings)):
             self._start_again()
         self._removed_pods = keys
         live = self._trial.state.pods
         if pods := [live[key] for key in sorted(keys) if key in live]:
             self._trial.remove_pods(pods)
             self._trial.release_claims_and_reservations()
+        live = self._trial.state.pods
+        if edits := [each for each in shrinkings if each.key in live and each not in self._shrunk]:
+            self._trial.edit(edits)
+        self._shrunk = set(shrinkings)
 
     def _restore_objects(self, wanted: dict[ObjectKey, list[Change]]) -> None:
         events: list[Payload] = []

@@ -24,7 +24,13 @@ from ganger.domain.kube.taints import (
 )
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.blame.last_run import job_undo_edits
-from ganger.why.blame.undoing import changes_by_object, current_manifests, manifest_without
+from ganger.why.blame.undoing import (
+    added_pods,
+    changes_by_object,
+    current_manifests,
+    manifest_without,
+    shrinking_edits,
+)
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.job_edits import follow_up_step_clause, has_owner
@@ -46,7 +52,14 @@ _KINDS_THAT_SHARE_OUT: Final = (
 )
 """A change of any other kind, such as a LimitRange or a Namespace, may protect something."""
 _REPAIRS: Final = (Fix.REPAIR_DEVICES, Fix.REPAIR_NODE, Fix.UNCORDON, Fix.UNTAINT)
-_OTHER_WAYS: Final = (Fix.ADD_NODES, Fix.AS_LAST_RUN, Fix.MOVE_SERVICE, Fix.SCALE_BACK, Fix.STOP_NEW_SERVICE)
+_OTHER_WAYS: Final = (
+    Fix.ADD_NODES,
+    Fix.AS_LAST_RUN,
+    Fix.MOVE_SERVICE,
+    Fix.SCALE_BACK,
+    Fix.SHRINK_SERVICE,
+    Fix.STOP_NEW_SERVICE,
+)
 """A remedy of these kinds does not do the same as another remedy for the same objects."""
 _KINDS_WITH_EXACT_UNDOING: Final = (Fix.CREATE_OBJECT, Fix.LABEL_NODES)
 """Other remedies of these kinds only guess what the log knows."""
@@ -59,9 +72,13 @@ def is_undoing_offered(findings: Sequence[Finding], changes: Sequence[Change]) -
         for change in changes
     ):
         return True
-    are_new_services = all(change.action is Action.GREW and not change.pods_before for change in changes)
+    are_new_services = all(_adds_pods(change) and not change.pods_before for change in changes)
     kinds = (remedy.kind for finding in findings for remedy in finding.remedies)
     return are_new_services and any(kind in (Fix.DELETE, Fix.MOVE_SERVICE) for kind in kinds)
+
+
+def _adds_pods(change: Change) -> bool:
+    return change.action is Action.GREW and not change.enlarges_pods
 
 
 def undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
@@ -72,7 +89,8 @@ def undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
     for (kind, key), of_object in by_object.items():
         if kind != "Node":
             parts.append(_object_remedy(case, today[kind, key], of_object))
-    parts += _service_remedies([change for change in changes if change.action is Action.GREW])
+    parts += _service_remedies(list(filter(_adds_pods, changes)))
+    parts += _shrinking_remedies(changes)
     if of_job := [change for change in changes if change.action is Action.RESUBMITTED]:
         parts.append(_last_run_remedy(case, of_job))
     remedy = replace(combine_remedies(*parts), undoes_change=True)
@@ -289,6 +307,22 @@ def _service_remedies(growths: Sequence[Change]) -> Iterator[Remedy]:
             edits=tuple(DeleteObject("Pod", key) for key in pods),
             subjects=(service.subject,),
             evicts=tuple(pods),
+        )
+
+
+def _shrinking_remedies(changes: Sequence[Change]) -> Iterator[Remedy]:
+    """Yield a remedy for each service with larger Pods. It has no command: a rollback undoes more."""
+    larger = [change for change in changes if change.enlarges_pods]
+    for service in dict.fromkeys(change.ref for change in larger):
+        by_field = _changes_by_field(change for change in larger if change.ref == service)
+        oldest = [min(each, key=lambda change: change.position) for each in by_field.values()]
+        sizes = " and ".join(f"{each.fields[0].before} {each.fields[0].path[-1]}" for each in oldest)
+        old_size = Private(service, f"{sizes} per Pod", "its old requests")
+        yield Remedy(
+            kind=Fix.SHRINK_SERVICE,
+            phrase=("set ", service, " back to ", old_size, ", which restarts its Pods"),
+            edits=tuple(shrinking_edits(oldest, added_pods(changes))),
+            subjects=(service.subject,),
         )
 
 

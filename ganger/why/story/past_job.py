@@ -266,7 +266,8 @@ class PastJob:
         case = self.case_at(position) if any(each.needs_change for each in findings) else None
         blame = Blame() if case is None else _search_for_changes(case, findings)
         has_ended = position < self.excerpt.last_position
-        if has_ended and {each.action for each in blame.changes} == {Action.GREW}:
+        are_new_pods = {(each.action, each.enlarges_pods) for each in blame.changes} == {(Action.GREW, False)}
+        if has_ended and are_new_pods:
             return Blame()  # those Pods may have ended after all, and the story names them as rivals
         return blame
 

@@ -16,10 +16,12 @@ from ganger.domain.findings.edits import (
     PutObject,
     RecreateObjects,
     Rewrite,
+    ShrinkPod,
     SubmitAgain,
 )
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named, not_found_error
+from ganger.domain.kube.resources import lower_request
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
 from ganger.domain.state.state import State
@@ -71,6 +73,10 @@ def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edi
             for deletion in deletions:
                 apply_edit(batch, deletion, at_once=at_once)
             return [*deletions, *(_rewrite_and_apply(batch, manifest, rewrite) for manifest in made)]
+        case ShrinkPod(key, resource, quantity):
+            pod = deepcopy(_require_stored(batch, "Pod", key))
+            lower_request(pod["spec"], resource, quantity)
+            batch.resize_pod(key, pod)
         case SubmitAgain(kind):
             raise TypeError(f"{kind} is no job, so it cannot be submitted again")
     return [edit]

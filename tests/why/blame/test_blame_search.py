@@ -1,5 +1,7 @@
 """Which changes `why` blames, and how it offers to undo them. The job needs three whole nodes of its pool."""
 
+from itertools import product
+
 import pytest
 
 from ganger.domain.findings.phrase import Ref
@@ -180,3 +182,27 @@ def test_scaling_a_service_back_comes_before_a_smaller_job(ask):
     assert blamed(answer) == ["StatefulSet chat grew from 1 to 2 Pods"]
     assert answer.would_help[0].kind == "scaleBack"
     assert [loss.pods for loss in answer.would_help[0].loses] == [1]
+
+
+def rollouts(*cpus):
+    """Yield the Pods of a DaemonSet on n0, of which each replaces the Pod before."""
+    for index, cpu in enumerate(cpus):
+        pod = running_pod("DaemonSet", "agent", "n0", {"cpu": str(cpu)})
+        pod["metadata"] |= {"name": f"agent-{index}", "uid": f"agent-{index}"}
+        yield created(pod, NOON if index else MORNING)
+        if index < len(cpus) - 1:
+            yield deleted(pod)
+
+
+@pytest.mark.slow(one_in=27, ci_one_in=11)
+@pytest.mark.parametrize("cpus", [(*each, 9) for each in product((1, 5, 7), repeat=3)], ids=str)
+def test_daemon_set_goes_back_to_its_last_size_that_leaves_room(ask, cpus):
+    answer = ask(*POOL, *rollouts(*cpus), cpu=90, made=3)
+    fitting = [cpu for cpu in cpus if cpu + 90 <= 96]
+    assert [each.before for each in answer.changes or ()][:1] == [str(cpu) for cpu in fitting[-1:]]
+    if fitting:
+        assert blamed(answer)[-1] == f"DaemonSet agent went from {cpus[-2]} to 9 cpu per Pod"
+        first = answer.would_help[0]
+        assert first.change.startswith(f"set DaemonSet agent back to {fitting[-1]} cpu per Pod")
+        assert first.proved
+        assert not first.commands

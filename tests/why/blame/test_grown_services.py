@@ -3,9 +3,10 @@
 import pytest
 
 from ganger.domain.findings.phrase import Ref
+from ganger.history.recent_versions import RecentVersions
 from ganger.testing.manifests import node, pod
-from ganger.why.blame.grown_services import grown_services
-from ganger.why.case.case import Case
+from ganger.why.blame.grown_services import grown_services, growths_of_services
+from ganger.why.case.case import NO_JOB, Case
 from support.running.changing_cluster import DAY_US, ChangingCluster
 
 
@@ -117,3 +118,88 @@ def test_pod_without_an_owner_counts_if_it_is_new_and_never_ends(sqlite_store):
     came = record.put(pod("notebook-a", node="n1"))
 
     assert growths(record) == [(came, 0, ["a"])]
+
+
+def enlargements(record):
+    return [
+        (each.position, each.fields[0].before, each.fields[0].after, len(each.pods), bool(each.taken_back))
+        for each in all_growths(record)
+        if each.enlarges_pods
+    ]
+
+
+def all_growths(record):
+    case = Case(record.cluster, record.cluster.state, record.clock.now(), NO_JOB)
+    week = RecentVersions(case.cluster.log, case.state, case.now, lambda: None)
+    return growths_of_services(case, week, of_all=True)
+
+
+def sized(manifest, cpu):
+    spec = manifest["spec"].get("template", manifest)["spec"]
+    spec["containers"][0]["resources"] = {"requests": {"cpu": str(cpu)}}
+    return manifest
+
+
+def roll_out(record, old, new, cpu):
+    """Replace the only Pod of the service, and return the position of the new Pod."""
+    position = record.put(sized(replica("a", new), cpu))
+    record.delete(record.cluster.manifest_at(record.cluster.state.pods[f"default/web-{old}-a"].manifest))
+    return position
+
+
+def test_larger_pods_are_dated_by_the_edit_and_outlast_a_rollout(sqlite_store):
+    record = ChangingCluster(sqlite_store, node("n1"), sized(deployment(1), 1), sized(replica("a"), 1))
+    edited = record.put(sized(deployment(1), 6))
+    roll_out(record, "v1", "v2", 6)
+    roll_out(record, "v2", "v3", 6)
+
+    assert enlargements(record) == [(edited, "1", "6", 1, False)]
+
+
+def test_request_that_a_webhook_adds_is_not_put_on_an_earlier_edit(sqlite_store):
+    record = ChangingCluster(sqlite_store, node("n1"), sized(deployment(1), 1), sized(replica("a"), 1))
+    edited = record.put(sized(deployment(1), 2))
+    roll_out(record, "v1", "v2", 2)
+    injected = roll_out(record, "v2", "v3", 3)
+
+    assert enlargements(record) == [(edited, "1", "2", 1, False), (injected, "2", "3", 1, False)]
+
+
+def test_rollback_takes_an_enlargement_back(sqlite_store):
+    record = ChangingCluster(sqlite_store, node("n1"), sized(replica("a"), 1))
+    grew = roll_out(record, "v1", "v2", 6)
+    roll_out(record, "v2", "v3", 1)
+
+    assert enlargements(record) == [(grew, "1", "6", 0, True)]
+    assert growths(record) == []
+
+
+@pytest.mark.parametrize(("days", "is_named"), [(6, True), (8, False)])
+def test_resize_in_place_counts_for_a_week(sqlite_store, days, is_named):
+    record = ChangingCluster(sqlite_store, node("n1"), sized(deployment(1), 1), sized(replica("a"), 1))
+    grew = record.put(sized(replica("a"), 6))
+    record.wait(days * DAY_US)
+
+    assert enlargements(record) == [(grew, "1", "6", 1, False)] * is_named
+
+
+def test_worker_is_not_a_larger_head(sqlite_store):
+    def member(suffix, cpu):
+        return sized(owned_pod("Serving", "llm", suffix, node="n1"), cpu)
+
+    record = ChangingCluster(sqlite_store, node("n1"), member("head-bcdfg", 1))
+    record.delete(member("head-bcdfg", 1))
+    record.put(member("head-hjklm", 1), member("worker-bcdfg", 8))
+
+    assert enlargements(record) == []
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_growth_that_was_taken_back_is_listed_but_no_candidate(sqlite_store, is_deleted):
+    record = ChangingCluster(sqlite_store, node("n1"), deployment(0))
+    grew = record.put(deployment(3))
+    (record.delete if is_deleted else record.put)(deployment(0))
+
+    (growth,) = all_growths(record)
+    assert (growth.position, growth.pods_after, growth.taken_back) == (grew, 3, record.clock.now())
+    assert growths(record) == []
