@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -21,6 +22,7 @@ from ganger.why.blame.operations import operations_since
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperation
+from ganger.why.operations.next_runs import blocked_next_runs
 from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.why.operations.stopped_jobs import stopped_jobs
 from ganger.why.operations.stuck_jobs import jobs_stuck_at_end, jobs_stuck_earlier
@@ -133,8 +135,19 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
         return
     rows = [row for row in projection.jobs if search.sees(row.ref.subject)]
     yield from stopped_jobs(period, rows, operations, search)
+    yield from _next_runs(period, rows, search)
     recent = [each for each in operations if _has_change_in(each, period)]
     yield from jobs_stuck_earlier(period, rows, recent, stuck, search)
+
+
+def _next_runs(period: Period, rows: Sequence[JobRow], search: HarmSearch) -> Iterator[Victim]:
+    on_progress = partial(search.on_progress, "next runs")
+    runs = blocked_next_runs(period.end, rows, search.new_budget(), search.sees, on_progress)
+    search.sentences += runs.unexamined
+    for run in runs.blocked:
+        harm = JobHarm.IF_SUBMITTED_AGAIN if run.ran_once else JobHarm.NEXT_RUN
+        cause = run.findings[0].summary
+        yield Victim(run.job, harm, period.until, cause, run.blame.operations, run.first_remedy)
 
 
 def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> list[_Account]:
