@@ -1,6 +1,6 @@
 """The one wording of a change, for `history`, `diff`, the page and `why`: the field, before and after."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final, assert_never
 
 from ganger.domain.describing.field_changes import QUOTA_FIELDS
@@ -12,9 +12,8 @@ from ganger.domain.findings.changes import (
     FieldPath,
     ListItem,
 )
-from ganger.domain.findings.phrase import Phrase, Private, RefList
 from ganger.domain.kube.taints import format_taint, parse_taint
-from ganger.domain.kube.wording import compress_names, count_noun, first_few
+from ganger.domain.kube.wording import count_noun
 
 _LONGEST_VALUE: Final = 160
 _MOST_FIELDS: Final = 6
@@ -22,42 +21,8 @@ _CORDON: Final = ("spec", "unschedulable")
 _CORDON_TAINT: Final = ListItem((("key", "node.kubernetes.io/unschedulable"), ("effect", "NoSchedule")))
 
 
-def group_equal_changes(changes: Iterable[Change]) -> list[list[Change]]:
-    """Group the changes that one writer made alike to several objects, in the order of their first."""
-    groups: dict[object, list[Change]] = {}
-    for index, change in enumerate(changes):
-        values = [(field.path, field.before, field.after) for field in change.fields[:1]]
-        likeness = (change.action, change.kind, change.ref.namespace, change.writer, repr(values))
-        stands_alone = change.action in (Action.GREW, Action.RESUBMITTED)
-        groups.setdefault(index if stands_alone else likeness, []).append(change)
-    return list(groups.values())
-
-
-def describe_changes(equal: Sequence[Change]) -> Phrase:
-    """Return a sentence for one group of `group_equal_changes`, without time, writer and position.
-
-    A reader who may not see the object learns neither its name nor its values.
-    """
-    change = equal[0]
-    predicate = _describe_action(change)
-    if change.action is Action.RESUBMITTED:
-        return (predicate,)
-    if change.kind == SCHEDULER_CONFIGURATION:
-        return (f"the scheduler's configuration {predicate}",)
-    refs = tuple(sorted({each.ref for each in equal}))
-    if len(refs) > 1 and predicate.startswith("was "):
-        predicate = f"were {predicate.removeprefix('was ')}"
-    others = f"; so did {count_noun(change.other_nodes, 'other node')}" if change.other_nodes else ""
-    if change.kind == "Node" and len(refs) == 1:
-        return (f"node {change.ref.name} {predicate}{others}",)
-    if change.kind == "Node":
-        names = sorted((ref.name for ref in refs), key=lambda name: (len(name), name))
-        return (f"{len(refs)} nodes {predicate}: {first_few(compress_names(names))}{others}",)
-    vague = {Action.UPDATED: "changed", Action.GREW: "grew"}.get(change.action, predicate)
-    return (change.ref if len(refs) == 1 else RefList(refs), " ", Private(change.ref, predicate, vague))
-
-
-def _describe_action(change: Change) -> str:
+def describe_action(change: Change) -> str:
+    """Return what an object did, to follow its name. A job's difference from its last run is a sentence."""
     match change.action:
         case Action.CREATED | Action.DELETED:
             return f"was {change.action}"

@@ -61,9 +61,10 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """How many Pods that service had before."""
     pods_after: int = 0
     """How many Pods it wanted then, with those that it has lost since or that got no node."""
+    pool: str = ""
+    """The label by which a node was like other nodes before the change, as `key=value`."""
     taken_back: int | None = None
-    other_nodes: int = 0
-    """How many other nodes had the same change of a label, which need not be undone."""
+    """For a change in an operation: the time at which it was taken back."""
     last_run: Ref | None = None
     """The run from which a job differs."""
     bare_pods: tuple[str, ...] = ()
@@ -86,6 +87,8 @@ class Operation(msgspec.Struct, frozen=True):
     writer: str | None = None
     taken_back: int | None = None
     """The time at which the last of its changes was taken back; None if one is still in effect."""
+    was_drained: bool = False
+    """Whether the log shows that Pods were evicted from the nodes that it cordoned."""
 
 
 SCHEDULER_CONFIGURATION = "KubeSchedulerConfiguration"

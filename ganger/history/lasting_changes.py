@@ -1,23 +1,23 @@
-"""The changes of a cluster in the last seven days that are still in effect: the candidates for blame.
+"""The changes of a cluster in the last seven days. Those still in effect are the candidates for blame.
 
-A change that was taken back is left out. Taking it back is a change too: a node that joined without a
-label, got it, and lost it, has lost it.
+Taking a change back is a change too: a node that joined without a label, got it, and lost it, has lost it.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.describing.field_changes import changed_fields
+from ganger.domain.describing.operations import pool_of
+from ganger.domain.describing.recoveries import PAUSE_US, can_take_back, with_recoveries_applied
 from ganger.domain.describing.writers import writer_of
 from ganger.domain.findings.changes import (
     SCHEDULER_CONFIGURATION,
     Action,
-    Blame,
     Change,
     FieldChange,
     FieldPath,
@@ -31,7 +31,6 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import Event, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE, KAI_QUEUE, KAI_TOPOLOGY, VOLCANO_QUEUE
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -42,8 +41,7 @@ from ganger.domain.workloads.read_kinds.policies import (
     SERVICE_ACCOUNT,
 )
 from ganger.history.gaps import gaps_between
-from ganger.history.recent_versions import RecentVersions, Version, is_dump
-from ganger.worker.cluster import Cluster
+from ganger.history.recent_versions import RecentVersions, Version
 from ganger.worker.folded_log import first_state
 
 _STORED_KINDS: Final = (
@@ -75,6 +73,8 @@ _RESTRICTING_KINDS: Final = (RESOURCE_QUOTA.name, kinds.DEVICE_TAINT_RULE.name)
 _GANG: Final = ("spec", "schedulingPolicy", "gang")
 _CORDON: Final = ("spec", "unschedulable")
 _TAINTS: Final = ("spec", "taints")
+_AMOUNTS: Final = (("status", "allocatable"), ("status", "capacity"))
+_NOTHING: Final = (None, "0", 0)
 _CONDITION_OF_TAINT: Final = {
     **dict.fromkeys(NOT_READY_TAINTS, "Ready"),
     "node.kubernetes.io/disk-pressure": "DiskPressure",
@@ -84,34 +84,36 @@ _CONDITION_OF_TAINT: Final = {
 }
 
 
-def read_lasting_changes(
-    cluster: Cluster, state: State, now: int, stop: Callable[[], None], namespace: str | None = None
-) -> Blame:
-    """Return the lasting changes up to `state`, the oldest first, and what the log lacks of that week.
+class LoggedChanges(NamedTuple):
+    """The changes of some objects, in no order."""
 
-    With a `namespace`, the objects inside other namespaces are not read. `stop` is called for each event,
-    and raises an error to end the reading.
-    """
-    if is_dump(cluster, state):
-        return Blame()
-    week = RecentVersions(cluster.log, state, now, stop)
-    prefix = "" if namespace is None else f"{namespace}/"
-    versions = chain(
-        week.of_nodes(), _object_versions(week, prefix), _gang_versions(week, prefix), _configurations(week)
-    )
+    lasting: Sequence[Change]
+    """The changes that are still in effect, and can stop a job."""
+    made: Callable[[], Iterable[Change]]
+    """Returns the changes of which operations consist, also the helpful ones and those taken back."""
+
+
+def read_changes(week: RecentVersions, namespace: str | None) -> LoggedChanges:
+    """Return the changes inside a namespace; for "" inside all, and for None of the cluster-wide objects."""
+    if namespace is None:
+        versions = chain(week.of_nodes(), _object_versions(week, None), _configurations(week))
+    else:
+        prefix = namespace and f"{namespace}/"
+        versions = chain(_object_versions(week, prefix), _gang_versions(week, prefix))
     objects: dict[tuple[str, str], _ObjectChanges] = defaultdict(lambda: _ObjectChanges(week))
     for version in versions:
-        stop()
+        week.stop()
         objects[version.kind, version.key].add(version)
-    changes = (change for each in objects.values() for change in each.lasting() if _can_stop_a_job(change))
-    return Blame(tuple(sorted(changes, key=lambda change: change.position)), tuple(_limits(week, now)))
+    lasting = [change for each in objects.values() for change in each.lasting() if _can_stop_a_job(change)]
+    histories = [each.history for each in objects.values() if each.history]
+    return LoggedChanges(lasting, lambda: chain.from_iterable(map(_made_changes, histories)))
 
 
-def _object_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
+def _object_versions(week: RecentVersions, prefix: str | None) -> Iterator[Version]:
     for name, kind in _KINDS.items():
-        wanted = prefix if kind.namespaced else ""
-        subjects = week.log.subjects_with_prefix(f"{kind.name}/{wanted}")
-        yield from week.of_objects(name, (subject.partition("/")[2] for subject in subjects))
+        if kind.namespaced == (prefix is not None):
+            subjects = week.log.subjects_with_prefix(f"{kind.name}/{prefix or ''}")
+            yield from week.of_objects(name, (subject.partition("/")[2] for subject in subjects))
 
 
 def _gang_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
@@ -146,24 +148,68 @@ class _ObjectChanges:
         self._creation: Change | None = None
         self._deletion: Change | None = None
         self._updates: list[Change] = []
+        self.history: list[Change] = []
+        """All changes, the oldest first."""
 
     def add(self, version: Version) -> None:
         if version.event.position <= self._week.after:
             self._manifest = version.manifest
             return
         if version.manifest is None:
-            self._deletion = _change(Action.DELETED, version)
+            self._deletion = self._add_whole(Action.DELETED, version, self._manifest)
             return
+        if self._deletion is not None:
+            self._add_return(version, self._deletion)
         if self._manifest is not None:
             for field in changed_fields(version.kind, self._manifest, version.manifest):
-                self._drop_taken_back(field)
-                self._updates.append(_change(Action.UPDATED, version, field))
+                self._add_update(_change(Action.UPDATED, version, self._manifest, field))
         elif version.kind != SCHEDULER_CONFIGURATION and self._week.is_creation(
             version.event, version.manifest
         ):
-            self._creation = _change(Action.CREATED, version)
+            self._creation = self._add_whole(Action.CREATED, version, version.manifest)
         self._manifest = version.manifest
         self._deletion = None
+
+    def _add_whole(self, action: Action, version: Version, manifest: Manifest | None) -> Change:
+        self.history.append(replace(_change(action, version, manifest), manifest=manifest))
+        return self.history[-1]
+
+    def _add_return(self, version: Version, deletion: Change) -> None:
+        """Take back a deletion. A restriction that was gone for a while is a new one."""
+        self.history[-1] = replace(deletion, taken_back=version.event.at)
+        if version.event.at - deletion.at <= PAUSE_US:
+            return
+        if version.kind in _RESTRICTING_KINDS:
+            self._manifest = None
+            self._updates = []
+        elif self._manifest is not None:
+            self._add_whole(Action.CREATED, version, version.manifest)
+
+    def _add_update(self, update: Change) -> None:
+        """Add an update. A node that goes from 8 GPUs to 0, and soon to 7, has gone from 8 to 7."""
+        field = update.fields[0]
+        index = self._index_of_drop_to_zero(update)
+        if index is not None:
+            drop = self.history[index]
+            self.history[index] = replace(drop, taken_back=update.at)
+            self._updates = [each for each in self._updates if each is not drop]
+            update = replace(update, fields=(replace(field, before=drop.fields[0].before),))
+        self._drop_taken_back(update.fields[0])
+        self._updates.append(update)
+        self.history.append(update)
+
+    def _index_of_drop_to_zero(self, update: Change) -> int | None:
+        """Find the recent loss of a node's whole resource, if `update` brings back another amount of it."""
+        field = update.fields[0]
+        if field.path[:2] not in _AMOUNTS or field.before not in _NOTHING or field.after in _NOTHING:
+            return None
+        for index in reversed(range(len(self.history))):
+            earlier = self.history[index]
+            if update.at - earlier.at > PAUSE_US:
+                break
+            if _is_within(earlier, field.path):
+                return None if earlier.fields[0].before in (field.after, *_NOTHING) else index
+        return None
 
     def lasting(self) -> list[Change]:
         """Return the changes. A deleted node keeps its creation, which shows whether it replaced another."""
@@ -179,14 +225,45 @@ class _ObjectChanges:
         """Drop the changes of a field and of its parts since it had the value to which it now returns."""
         for index, update in enumerate(self._updates):
             earlier = update.fields[0]
-            if earlier.path == field.path and earlier.before == field.after:
+            if earlier.path != field.path or earlier.before != field.after:
+                continue
+            since = [each.fields[0] for each in self._updates[index:] if each.fields[0].path == field.path]
+            if can_take_back(field, since):
                 self._updates[index:] = [
                     each for each in self._updates[index:] if not _is_within(each, field.path)
                 ]
                 return
 
 
-def _change(action: Action, version: Version, field: FieldChange | None = None) -> Change:
+def _made_changes(history: Sequence[Change]) -> list[Change]:
+    """Return the changes of one object that a person would mention, with the times of their end."""
+    if history[0].kind in (POD_GROUP, COMPOSITE):
+        history = [each for each in history if _is_within(each, _GANG)]
+    changes = with_recoveries_applied(list(_without_consequences(history)))
+    gone_at = None
+    for index, change in reversed(list(enumerate(changes))):
+        if change.action is Action.DELETED:
+            if change.taken_back is None or change.taken_back - change.at > PAUSE_US:
+                gone_at = change.at
+        elif change.action is Action.CREATED or change.kind in _RESTRICTING_KINDS:
+            changes[index] = replace(change, taken_back=change.taken_back or gone_at)
+    return changes
+
+
+def _without_consequences(history: Sequence[Change]) -> Iterator[Change]:
+    """Leave out the fields that follow from others. A taint stays if its cause has never changed."""
+    changed = {each.fields[0].path[:3] for each in history if each.fields}
+    for change in history:
+        cause = _cause_of(change.fields[0].path) if change.fields else None
+        if cause is None or (cause not in changed and _is_within(change, _TAINTS)):
+            yield change
+
+
+def _change(
+    action: Action, version: Version, manifest: Manifest | None, field: FieldChange | None = None
+) -> Change:
+    """`manifest` is the object before an update or a deletion, or after its creation."""
+    labels = manifest["metadata"].get("labels") if manifest and version.kind == kinds.NODE.name else None
     return Change(
         action=action,
         kind=version.kind,
@@ -195,6 +272,7 @@ def _change(action: Action, version: Version, field: FieldChange | None = None) 
         at=version.event.at,
         writer=writer_of(version.event, field),
         fields=() if field is None else (field,),
+        pool=pool_of(labels or {}),
     )
 
 
@@ -257,7 +335,7 @@ def _can_stop_a_job(change: Change) -> bool:
     return True
 
 
-def _limits(week: RecentVersions, now: int) -> Iterator[str]:
+def limits_of(week: RecentVersions, now: int) -> Iterator[str]:
     """Yield a clause for a prune, and one for the gaps in which changes were lost or are still unknown."""
     if week.begins > week.since and week.log.position_before_start():
         yield f"the log has no events before {rfc3339(week.begins)}"

@@ -38,15 +38,17 @@ def is_dump(cluster: Cluster, state: State) -> bool:
 class RecentVersions:
     """The week of a log before `now`: the events after the position `after`, up to that of `state`.
 
-    `since` is the time at which the week begins, and `begins` that from which the log covers it. `stop` is
-    called for each event, and raises an error to end the reading.
+    `since` is the time at which the week begins, or a longer period if it is given. `begins` is the time from
+    which the log covers it. `stop` is called for each event, and raises an error to end the reading.
     """
 
-    def __init__(self, log: EventLog, state: State, now: int, stop: Callable[[], None]) -> None:
+    def __init__(
+        self, log: EventLog, state: State, now: int, stop: Callable[[], None], since: int | None = None
+    ) -> None:
         self.log = log
         self.state = state
         self.stop = stop
-        self.since = now - WEEK_US
+        self.since = now - WEEK_US if since is None else since
         self.after = min(log.position_at(self.since), state.position)
         start = log.head_before_start()
         first_events = [] if start.position else log.events_at_positions([1])

@@ -6,18 +6,24 @@ import pytest
 
 from ganger.domain.describing.field_changes import changed_fields, undo_field
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Blame
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.log.events import NotWatched
-from ganger.history.lasting_changes import read_lasting_changes
+from ganger.history.lasting_changes import read_changes
+from ganger.history.recent_versions import RecentVersions
 from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import configuration, group, node, pod, priority_class
+from ganger.why.blame.operations import lasting_changes
+from ganger.why.case.case import NO_JOB, Case
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.questions.asking import case_of
 from support.running.changing_cluster import DAY_US, ChangingCluster
 
 
-def read(cluster, stop=lambda: None, **options):
-    return read_lasting_changes(cluster, cluster.state, cluster.clock.now(), stop, **options)
+def read(cluster, stop=lambda: None, namespace=""):
+    return lasting_changes(
+        Case(cluster, cluster.state, cluster.clock.now(), Ref("Job", namespace, "j")), stop
+    )
 
 
 def values(cluster, **options):
@@ -143,7 +149,7 @@ def test_question_about_the_past_sees_no_later_change(sqlite_store):
     past = record.cluster.state_at(record.put(quota(16)))
     record.put(quota(32), node("n", cpu="1"))
 
-    changes = read_lasting_changes(record.cluster, past, past.at, lambda: None).changes
+    changes = lasting_changes(Case(record.cluster, past, past.at, NO_JOB), lambda: None).changes
 
     assert [each.position for each in changes] == [past.position]
 
@@ -193,9 +199,13 @@ def test_events_of_pods_are_not_read(sqlite_store):
     record.put(node("n", cpu="4"))
     without_pods, with_pods = Mock(), Mock()
 
-    read(record.cluster, without_pods)
+    read_changes(
+        RecentVersions(record.cluster.log, record.cluster.state, record.clock.now(), without_pods), None
+    )
     record.put(*(pod(f"p{number}", node="n") for number in range(5)))
-    read(record.cluster, with_pods)
+    read_changes(
+        RecentVersions(record.cluster.log, record.cluster.state, record.clock.now(), with_pods), None
+    )
 
     assert with_pods.call_count == without_pods.call_count > 0
 

@@ -152,7 +152,7 @@ def build_explanation(
         stops=render_stops(concluded.stops.known, audience),
         was_interrupted=concluded.stops.was_interrupted or UNSET,
         stop_summary=render_stop_summary(concluded.stops, audience),
-        changes=render_changes(concluded.blame.changes, audience) or UNSET,
+        changes=render_changes(concluded.blame, audience) or UNSET,
         changes_limits=concluded.blame.limits or UNSET,
         would_help=render_remedies(concluded.remedies, audience),
         would_help_cut_off=bool(concluded.not_tried),

@@ -104,6 +104,21 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
         return bool(self.remains) and not self.then_waits
 
 
+class WholeOperation(ExplanationPart, frozen=True, kw_only=True):
+    """The operation to which a change belongs: what a person would call one change."""
+
+    position: int
+    """The position of its first change, by which `ganger changes` names it."""
+    since: str
+    """The time of its first change, in RFC 3339."""
+    until: str
+    """The time of its last change, in RFC 3339."""
+    writer: str | None
+    """The user or the field manager that made it. None if the writer is unknown or hidden."""
+    events: int
+    """How many events of the log have its changes."""
+
+
 class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     """A past change that stops the job. On a copy without all these changes, the job can start or wait."""
 
@@ -127,7 +142,9 @@ class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     text: str
     """The change in words."""
     summary: str
-    """The words for this change and all equal changes together. Equal changes have the same summary."""
+    """The words for the whole operation. The changes of one operation have the same summary."""
+    operation: WholeOperation | None = None
+    """The operation to which the change belongs. None if the reader may not see the object."""
 
 
 class ShownStop(ExplanationPart, frozen=True, kw_only=True):

@@ -1,15 +1,15 @@
-"""Words the changes that stop a job for a reader, and joins equal changes into one line."""
+"""Words the changes that stop a job for a reader, with one line for each operation."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Action, Change, Operation
+from ganger.domain.findings.changes import Action, Blame, Change, Operation
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.why.answer.explanation import BlamedChange
+from ganger.why.answer.explanation import BlamedChange, WholeOperation
 
 _SERVICE_ACCOUNT: Final = "system:serviceaccount:"
 
@@ -24,41 +24,81 @@ class ShownOperation(NamedTuple):
 
 
 def render_operation(operation: Operation, audience: Audience) -> ShownOperation:
-    changes = render_changes(operation.changes, audience)
-    return ShownOperation(changes[0].position, changes[0].writer, changes[0].summary, changes)
+    """Return the part of an operation that the reader may see; if there is none, only its kind and action."""
+    visible = _visible_part(operation, audience)
+    if visible is None:
+        hidden = _render_hidden_change(operation.changes[0], audience)
+        return ShownOperation(None, None, hidden.summary, (hidden,))
+    from ganger.domain.describing.operation_words import describe_operation
+
+    summary = audience.render(describe_operation(visible))
+    changes = tuple(_render_visible_changes(visible.changes, visible, summary, audience))
+    return ShownOperation(visible.changes[0].position, visible.writer, summary, changes)
 
 
-def render_changes(changes: Sequence[Change], audience: Audience) -> tuple[BlamedChange, ...]:
-    """Return an entry for each change, the oldest first."""
-    if not changes:
-        return ()
-    visible = [each for each in changes if audience.sees(each.ref.subject)]
-    hidden = [
-        _render_hidden_change(each, audience) for each in changes if not audience.sees(each.ref.subject)
+def render_changes(blame: Blame, audience: Audience) -> tuple[BlamedChange, ...]:
+    """Return an entry for each blamed change, the oldest first."""
+    entries = [
+        _render_hidden_change(each, audience) for each in blame.changes if not audience.sees(each.ref.subject)
     ]
-    entries = [*_render_visible_changes(visible, audience), *hidden]
+    for operation in filter(None, (_visible_part(each, audience) for each in blame.operations)):
+        if blamed := _among(blame.changes, operation.changes):
+            summary = _summary_for_job(operation, blamed, audience)
+            entries += _render_visible_changes(blamed, operation, summary, audience)
     return tuple(sorted(entries, key=lambda each: (each.time, each.position or 0)))
 
 
-def _render_visible_changes(changes: Sequence[Change], audience: Audience) -> Iterator[BlamedChange]:
-    from ganger.domain.describing.change_words import describe_changes, field_name, group_equal_changes
+def _among(changes: Iterable[Change], others: Iterable[Change]) -> list[Change]:
+    known = {(each.identity, each.action) for each in others}
+    return [each for each in changes if (each.identity, each.action) in known]
 
-    for equal in group_equal_changes(changes):
-        summary = audience.render(describe_changes(equal))
-        for change in equal:
-            field = change.fields[0] if change.fields else None
-            yield BlamedChange(
-                position=change.position,
-                time=rfc3339_micro(change.at),
-                writer=_visible_writer(change.writer, audience),
-                object=change.ref.subject,
-                action=change.action.value,
-                field=None if field is None else field_name(field.path),
-                before=None if field is None else field.before,
-                after=None if field is None else field.after,
-                text=audience.render(describe_changes([replace(change, other_nodes=0)])),
-                summary=summary,
-            )
+
+def _visible_part(operation: Operation, audience: Audience) -> Operation | None:
+    changes = tuple(each for each in operation.changes if audience.sees(each.ref.subject))
+    if not changes:
+        return None
+    writer = operation.writer if any(each.writer == operation.writer for each in changes) else None
+    return replace(operation, changes=changes, writer=_visible_writer(writer, audience))
+
+
+def _summary_for_job(operation: Operation, blamed: Sequence[Change], audience: Audience) -> str:
+    """Return the words of an operation, and a blamed change if they leave out its field or values."""
+    from ganger.domain.describing.operation_words import describe_change, describe_operation, unnamed_changes
+
+    words = describe_operation(operation, names_job=False)
+    if unnamed := _among(blamed, unnamed_changes(operation)):
+        words = (*words, "; in particular, ", *describe_change(unnamed[0]))
+    return audience.render(words)
+
+
+def _render_visible_changes(
+    changes: Sequence[Change], operation: Operation, summary: str, audience: Audience
+) -> Iterator[BlamedChange]:
+    from ganger.domain.describing.change_words import field_name
+    from ganger.domain.describing.operation_words import describe_change
+
+    whole = WholeOperation(
+        position=operation.changes[0].position,
+        since=rfc3339_micro(operation.changes[0].at),
+        until=rfc3339_micro(operation.changes[-1].at),
+        writer=operation.writer,
+        events=len({each.position for each in operation.changes}),
+    )
+    for change in changes:
+        field = change.fields[0] if change.fields else None
+        yield BlamedChange(
+            position=change.position,
+            time=rfc3339_micro(change.at),
+            writer=_visible_writer(change.writer, audience),
+            object=change.ref.subject,
+            action=change.action.value,
+            field=None if field is None else field_name(field.path),
+            before=None if field is None else field.before,
+            after=None if field is None else field.after,
+            text=audience.render(describe_change(change)),
+            summary=summary,
+            operation=whole,
+        )
 
 
 def _visible_writer(writer: str | None, audience: Audience) -> str | None:
@@ -81,40 +121,49 @@ def _render_hidden_change(change: Change, audience: Audience) -> BlamedChange:
 
 
 class ChangeLine(NamedTuple):
-    """Equal changes of one writer, the oldest first."""
+    """An operation, with the `positions` of its blamed changes."""
 
-    changes: Sequence[BlamedChange]
-
-    @property
-    def summary(self) -> str:
-        return self.changes[0].summary
-
-    @property
-    def positions(self) -> list[int]:
-        return sorted({each.position for each in self.changes if each.position is not None})
-
-    @property
-    def writer(self) -> str | None:
-        return self.changes[0].writer
+    summary: str
+    since: str
+    until: str
+    writer: str | None
+    positions: list[int]
+    first_position: int | None = None
+    """Where the operation begins; None if `positions` are all that it has."""
 
     def describe(self, format_time: Callable[[str], str], *, all_positions: bool = False) -> str:
         """Return `9h ago, by kubectl-label: node n2 … (position 345)`."""
-        first = format_time(self.changes[0].time)
-        last = format_time(self.changes[-1].time)
+        first = format_time(self.since)
+        last = format_time(self.until)
         when = first if first == last else f"first {first}, last {last}"
         lead = f"{when}, by {self.writer}" if self.writer else when
         positions = [str(each) for each in self.positions]
         if not positions:
             return f"{lead}: {self.summary}"
         listed = ", ".join(positions) if all_positions else first_few(positions)
-        return f"{lead}: {self.summary} ({by_count(len(positions), 'position', 'positions')} {listed})"
+        if self.first_position is None:
+            where = f"{by_count(len(positions), 'position', 'positions')} {listed}"
+        else:
+            where = f"from position {self.first_position}; this job needs {listed} undone"
+        return f"{lead}: {self.summary} ({where})"
 
 
 def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:
-    groups: dict[tuple[str, str | None], list[BlamedChange]] = {}
+    """Return a line for each operation, the oldest first. Hidden changes and older servers name none."""
+    groups: dict[Hashable, list[BlamedChange]] = {}
     for change in changes:
-        groups.setdefault((change.summary, change.writer), []).append(change)
-    return [ChangeLine(equal) for equal in groups.values()]
+        groups.setdefault((change.summary, change.operation or change.writer), []).append(change)
+    return sorted(map(_line_of, groups.values()), key=lambda line: line.since)
+
+
+def _line_of(changes: Sequence[BlamedChange]) -> ChangeLine:
+    first = changes[0]
+    positions = sorted({each.position for each in changes if each.position is not None})
+    whole = first.operation
+    if whole is None:
+        return ChangeLine(first.summary, first.time, changes[-1].time, first.writer, positions)
+    first_position = whole.position if whole.events > len(positions) else None
+    return ChangeLine(first.summary, whole.since, whole.until, whole.writer, positions, first_position)
 
 
 def describe_search_limits(limits: Sequence[str]) -> str:

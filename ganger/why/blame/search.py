@@ -5,18 +5,16 @@ The trials run on the copy that the job's outlook uses. An undoing that leaves t
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
-from ganger.domain.describing.operations import join_changes
-from ganger.domain.findings.changes import Action, Blame, Change, FieldChange
+from ganger.domain.describing.recoveries import without_dips
+from ganger.domain.findings.changes import Action, Blame, Change
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.history.lasting_changes import read_lasting_changes
-from ganger.why.blame.grown_services import grown_services
 from ganger.why.blame.last_run import changes_since_last_run
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
+from ganger.why.blame.operations import lasting_changes, operations_of
 from ganger.why.blame.undoing import UndoneCopies
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
@@ -44,15 +42,12 @@ def blame_of(
 
     For a job that was submitted on a copy, `logged_in` is a Case of the real log, whose changes are tried.
     """
-    real = logged_in or case
+    real = case if logged_in is None else replace(logged_in, ref=case.ref)
     if not findings or real.forked_at is not None or prospect_of(case, findings).outlook is not Outlook.STUCK:
         return Blame()
     try:
-        logged = read_lasting_changes(
-            real.cluster, real.state, real.now, budget.raise_if_stopped, case.ref.namespace
-        )
-        grown = grown_services(real, budget.raise_if_stopped)
-        changes = [*logged.changes, *grown, *(() if logged_in else changes_since_last_run(case))]
+        logged = lasting_changes(real, budget.raise_if_stopped)
+        changes = [*logged.changes, *(() if logged_in else changes_since_last_run(case))]
         changes = [change for change in changes if _may_concern(case, change)]
         if not changes:
             return Blame(limits=logged.limits)
@@ -63,26 +58,8 @@ def blame_of(
         return Blame(limits=(CUT_SHORT,))
     if not blamed:
         return Blame(limits=logged.limits)
-    identities = {change.identity for change in blamed}
-    operations = [
-        each for each in join_changes(changes) if identities & {one.identity for one in each.changes}
-    ]
-    return Blame(_with_other_nodes(blamed, changes), operations=tuple(operations))
-
-
-def _with_other_nodes(blamed: Sequence[Change], changes: Sequence[Change]) -> tuple[Change, ...]:
-    """Count for each blamed label the nodes that had the same change, but that the job can do without."""
-
-    def relabelling(change: Change) -> FieldChange | None:
-        is_update = change.kind == "Node" and change.action is Action.UPDATED
-        return change.fields[0] if is_update and change.fields[0].path[:2] == ("metadata", "labels") else None
-
-    others = Counter(filter(None, map(relabelling, changes)))
-    others.subtract(filter(None, map(relabelling, blamed)))
-    return tuple(
-        replace(change, other_nodes=others[label]) if (label := relabelling(change)) else change
-        for change in blamed
-    )
+    blamed = without_dips(blamed)
+    return Blame(blamed, operations=operations_of(real, blamed))
 
 
 def _may_concern(case: Case, change: Change) -> bool:

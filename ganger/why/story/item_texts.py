@@ -154,7 +154,7 @@ class _ItemWriter:
 
     def _blame_lines(self) -> Iterator[str]:
         blame = self._past.blame_of_step(self._step, self._life)
-        for line in change_lines(render_changes(blame.changes, self._audience)):
+        for line in change_lines(render_changes(blame, self._audience)):
             yield "changed " + line.describe(lambda time: f"at {truncate_to_seconds(time)}")
         if blame.limits:
             yield describe_search_limits(blame.limits)

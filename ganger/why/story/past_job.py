@@ -335,7 +335,7 @@ def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
         return Blame(limits=("a plugin of the scheduler cannot be used",))
     if error := budget.failures.get("changes"):
         return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
-    return blame if CUT_SHORT in blame.limits else Blame(blame.changes)
+    return blame if CUT_SHORT in blame.limits else Blame(blame.changes, operations=blame.operations)
 
 
 def _findings_with_holders(case: Case) -> list[Finding]:

@@ -6,8 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.describing.change_words import describe_changes, describe_fields, group_equal_changes
+from ganger.domain.describing.change_words import describe_fields
 from ganger.domain.describing.field_changes import changed_fields, undo_field, value_at
+from ganger.domain.describing.operation_words import describe_operation
+from ganger.domain.describing.operations import join_changes
 from ganger.domain.findings.changes import Action, Change, FieldChange
 from ganger.domain.findings.phrase import Audience, Ref
 from support.suite.rounds import rounds
@@ -123,7 +125,7 @@ def test_equal_changes_share_a_sentence_and_other_namespaces_are_hidden():
         _change(Action.RESUBMITTED, "Job/lab/j", FieldChange(("resources", "requests", "cpu"), "4", "128")),
     ]
     tenant = Audience.for_tenant("lab")
-    assert [tenant.render(describe_changes(equal)) for equal in group_equal_changes(changes)] == [
+    assert [tenant.render(describe_operation(each, names_job=False)) for each in join_changes(changes)] == [
         "3 nodes were cordoned: n[9-11]",
         "node n1 was deleted",
         "Deployment web grew from 2 to 3 Pods",

@@ -169,7 +169,8 @@ def test_search_that_is_cut_short_says_so(ask, monkeypatch):
 @pytest.mark.slow
 def test_relabelled_nodes_that_are_not_needed_are_counted(ask):
     answer = ask(*POOL, *(node(name, pool="serving") for name in ("n0", "n1", "n2")), pods=2)
-    assert answer.changes[0].summary.endswith("n[1-2]; so did 1 other node")
+    assert answer.changes[0].summary == "3 nodes went from pool=train to pool=serving: n[0-2]"
+    assert [each.object for each in answer.changes] == ["Node/n1", "Node/n2"]
     labelling = [each.commands for each in answer.would_help if each.kind == "labelNodes"]
     assert labelling == [("kubectl label node n1 n2 pool=train --overwrite",)]
 
