@@ -67,7 +67,7 @@ def can_take_back(field: FieldChange, since: Sequence[FieldChange]) -> bool:
     """
     if field.path[:2] == ("metadata", "labels") and field.after is None:
         return len(since) == 1
-    return _is_improvement(field) or not any(map(is_worsening, since))
+    return not any(is_worsening(each) and _is_better(field.path, each.before, field.after) for each in since)
 
 
 def without_dips(blamed: Iterable[Change]) -> tuple[Change, ...]:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.describing.field_changes import changed_fields
 from ganger.domain.describing.operations import pool_of
-from ganger.domain.describing.recoveries import PAUSE_US, can_take_back, with_recoveries_applied
+from ganger.domain.describing.recoveries import PAUSE_US, can_take_back, is_worsening, with_recoveries_applied
 from ganger.domain.describing.writers import writer_of
 from ganger.domain.findings.changes import (
     SCHEDULER_CONFIGURATION,
@@ -194,8 +194,10 @@ class _ObjectChanges:
             self.history[index] = replace(drop, taken_back=update.at)
             self._updates = [each for each in self._updates if each is not drop]
             update = replace(update, fields=(replace(field, before=drop.fields[0].before),))
-        self._drop_taken_back(update.fields[0])
-        self._updates.append(update)
+        takes_back = self._drop_taken_back(update.fields[0])
+        lifts_taint = field.path[:-1] == _TAINTS and field.after is None
+        if not (takes_back and lifts_taint):
+            self._updates.append(update)
         self.history.append(update)
 
     def _index_of_drop_to_zero(self, update: Change) -> int | None:
@@ -221,8 +223,8 @@ class _ObjectChanges:
         wholes = [replace(each, manifest=self._manifest) for each in (creation, deletion) if each]
         return wholes + _join_consequences(self._updates)
 
-    def _drop_taken_back(self, field: FieldChange) -> None:
-        """Drop the changes of a field and of its parts since it had the value to which it now returns."""
+    def _drop_taken_back(self, field: FieldChange) -> bool:
+        """Drop the changes of a field and of its parts since it last had its new value; True if it had."""
         for index, update in enumerate(self._updates):
             earlier = update.fields[0]
             if earlier.path != field.path or earlier.before != field.after:
@@ -232,7 +234,8 @@ class _ObjectChanges:
                 self._updates[index:] = [
                     each for each in self._updates[index:] if not _is_within(each, field.path)
                 ]
-                return
+                return True
+        return False
 
 
 def _made_changes(history: Sequence[Change]) -> list[Change]:
@@ -294,6 +297,8 @@ def _join_consequences(updates: list[Change]) -> list[Change]:
             continue
         causes = [index for index, each in enumerate(joined) if _is_within(each, cause)]
         earlier = [index for index in causes if joined[index].position <= update.position]
+        if is_worsening(update.fields[0]):  # a node that is down can swap its taints
+            earlier = [index for index in earlier if is_worsening(joined[index].fields[0])] or earlier
         if earlier or (causes and update.fields[0].after is not None):
             index = earlier[-1] if earlier else causes[0]
             joined[index] = _with_field(joined[index], update.fields[0])

@@ -3,7 +3,7 @@
 from itertools import count, pairwise
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
@@ -92,6 +92,8 @@ def test_any_changes_are_divided_into_operations_of_a_day_that_have_words(rows):
 
 @settings(max_examples=rounds(50, full=2000))
 @given(st.lists(st.integers(0, 4), min_size=4, max_size=12), st.sampled_from([1, 90]))
+@example([0, 2, 1, 0], 1)
+@example([1, 2, 0, 1], 1)
 def test_loss_is_taken_back_when_the_old_amount_is_first_reached(amounts, minutes):
     fields = [FieldChange(GPUS, before, after) for before, after in pairwise(amounts) if before != after]
     changes = [change(0, index * minutes, field) for index, field in enumerate(fields, start=1)]
