@@ -1,0 +1,115 @@
+"""Which operation a stop belongs to. An innocent node is tainted just before each stop."""
+
+from random import Random
+
+import pytest
+
+from ganger.domain.kube.times import SECOND
+from ganger.history.times.moments import Moment
+from ganger.why.operations.listing import list_changes
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.stopped_jobs.cluster import PlayedCluster
+from support.stopped_jobs.disruptions import evict_for_taint
+from support.stopped_jobs.jobs import BatchJob, QueuedJob, create_queue
+
+HOUR = 3600
+
+
+@pytest.fixture
+def played(sqlite_store):
+    return PlayedCluster(sqlite_store, Random(1), node_count=6)
+
+
+@pytest.fixture
+def stopping_operations(sqlite_store, played):
+    def summaries(since=None):
+        played.wait(60)
+        played.add_node()  # a record ends at its last change
+        played.wait(0)
+        cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
+        begin = since and Moment(cluster.log.position_at(since * SECOND), since * SECOND)
+        operations = list_changes(cluster, begin).operations
+        return [each.summary for each in operations if any(job.harm == "stopped" for job in each.hurt)]
+
+    return summaries
+
+
+def running(played, kind=BatchJob):
+    job = kind(played, "train")
+    played.wait(HOUR)
+    used = {each["spec"]["nodeName"] for each in job.pods.values()}
+    idle = next(each for name, each in played.nodes.items() if name not in used)
+    played.update(idle, spec={"taints": [{"key": "innocent", "effect": "NoExecute"}]})
+    played.wait(1)
+    return job
+
+
+@pytest.mark.parametrize("cause", ["drained", "scaledDown", "nodeLost"])
+def test_stop_belongs_to_the_operation_on_its_node(played, stopping_operations, cause):
+    job = running(played)
+    job.lose_member(cause)
+
+    (summary,) = stopping_operations()
+    (node,) = job.diary[0].first_pods.values()
+    assert node in summary
+
+
+@pytest.mark.parametrize("cause", ["preemptedByScheduler", "evicted", "evictedByKubelet", "containerFailed"])
+def test_stop_without_a_change_behind_it_blames_nothing(played, stopping_operations, cause):
+    running(played).lose_member(cause)
+
+    assert stopping_operations() == []
+
+
+def test_eviction_belongs_to_its_taint_although_that_was_lifted(played, stopping_operations):
+    victim = running(played).pods[0]
+    played.update(played.node_of(victim), spec={"taints": [{"key": "repair", "effect": "NoExecute"}]})
+    evict_for_taint(played, victim)
+    played.wait(600)
+    played.update(played.node_of(victim), spec={"taints": []})
+
+    (summary,) = stopping_operations()
+    assert "repair:NoExecute" in summary
+
+
+def test_eviction_by_a_kubelet_belongs_to_the_pressure(played, stopping_operations):
+    job = running(played)
+    for pod in job.pods.values():
+        played.set_condition(played.node_of(pod), "DiskPressure", True)
+    job.lose_member("evictedByKubelet")
+
+    (summary,) = stopping_operations()
+    assert "DiskPressure" in summary
+
+
+def test_eviction_by_kueue_belongs_to_the_stop_of_the_jobs_own_queue(played, stopping_operations):
+    create_queue(played)
+    (queue,) = (each for each in played.dump()["items"] if each["kind"] == "ClusterQueue")
+    job = running(played, QueuedJob)
+    played.update(queue, spec={"stopPolicy": "HoldAndDrain"})
+    job.stop_queue()
+
+    (summary,) = stopping_operations()
+    assert "ClusterQueue all" in summary
+
+
+def test_stop_of_a_run_is_found_after_another_run_took_its_name(played, stopping_operations):
+    job = running(played)
+    job.lose_member("drained")
+    job.delete()
+    played.wait(600)
+    BatchJob(played, "train")
+
+    assert len(stopping_operations()) == 1
+
+
+def test_only_the_time_of_the_stop_decides_whether_it_is_in_the_period(played, stopping_operations):
+    job = running(played)
+    for pod in job.pods.values():
+        played.update(played.node_of(pod), spec={"unschedulable": True})
+    played.wait(3 * HOUR)
+    job.lose_member("evicted")
+
+    assert len(stopping_operations(since=played.now - HOUR)) == 1
+    assert stopping_operations(since=played.now - 30) == []
