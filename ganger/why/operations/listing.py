@@ -15,6 +15,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.report.projection import ProjectionStopped, build_projection
+from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.shown_changes import render_operation
 from ganger.why.answer.shown_remedies import render_remedies
@@ -146,7 +147,7 @@ def _next_runs(period: Period, rows: Sequence[JobRow], search: HarmSearch) -> It
     search.sentences += runs.unexamined
     for run in runs.blocked:
         harm = JobHarm.IF_SUBMITTED_AGAIN if run.ran_once else JobHarm.NEXT_RUN
-        cause = run.findings[0].summary
+        cause = run.cause.summary
         yield Victim(run.job, harm, period.until, cause, run.blame.operations, run.first_remedy)
 
 
