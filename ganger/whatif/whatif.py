@@ -32,6 +32,7 @@ from ganger.whatif.affected_jobs import (
     map_entities_to_jobs,
     summarize_effects_by_job,
 )
+from ganger.whatif.blocked_runs import BlockedNextRun, runs_blocked_by_change
 from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, evictions_by_new_taints
 from ganger.whatif.forking.fork_policies import apply_policies
 from ganger.whatif.forking.forks import (
@@ -68,6 +69,8 @@ DEADLINE_S = 30.0
 _MOST_WAITING: Final = 5
 _MOST_SEARCHES: Final = 5
 """Remedies are searched for only so many submitted jobs."""
+_SHARE_FOR_NEXT_RUNS: Final = 1 / 3
+"""The part of the time limit that the test of next runs may use."""
 _VERSION_FIELDS: Final = ("resourceVersion", "uid")
 
 Change = Callable[[Cluster], Sequence[RequestOutcome]]
@@ -157,6 +160,10 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """A sentence for each gap of the record at that time."""
     dry_run: DryRun | UnsetType = UNSET
     """What the API server says of the manifests. Left out for a simulated cluster."""
+    next_runs: tuple[BlockedNextRun, ...] = ()
+    """The next runs that a change of nodes or quotas would block. Only a log or a store has past runs."""
+    untested_next_runs: tuple[str, ...] = ()
+    """Sentences about the next runs that were not tested, as after the deadline."""
 
     @property
     def same(self) -> bool:
@@ -297,7 +304,10 @@ def whatif(
     jobs = [with_source_doubt(job, without.state, unserved) for job in jobs]
     remedied = _add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)
     submitted = tuple(replace(job, findings=mark_repeats(job.findings)) for job in remedied)
-    return mark_uncertain_starts_unknown(replace(answer, submitted=submitted))
+    ends = min(ends, time.monotonic() + deadline_s * _SHARE_FOR_NEXT_RUNS)
+    blocked, untested = runs_blocked_by_change(parent, moment, forks, outcomes, is_past_deadline)
+    answer = replace(answer, submitted=submitted, next_runs=blocked, untested_next_runs=untested)
+    return mark_uncertain_starts_unknown(answer)
 
 
 def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:

@@ -35,6 +35,7 @@ from ganger.whatif.whatif import ComparedWithLog, WhatIf
 NO_JOB_MESSAGE = "Cannot tell whether a job would start: no job was found among the manifests of -f"
 
 _MAX_WAITING_LINES = 5
+_MAX_NEXT_RUN_LINES = 10
 _EFFECT_VERBS = {
     "starts": ("starts", "start"),
     "in part": ("starts only in part", "start only in part"),
@@ -108,9 +109,26 @@ def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
         *map(_describe_gang_below_minimum, found.below_minimum),
         *map(_describe_taint_eviction, found.taint_evictions),
         *map(_describe_gated_gang, found.held),
+        *_next_run_sentences(found),
         *_unknown_outcome_notes(found, quoting=quoting),
         *_dry_run_notes(found),
     ]
+
+
+def _next_run_sentences(result: WhatIf) -> Iterator[str]:
+    by_cause: dict[tuple[bool, str], list[str]] = {}
+    for run in result.next_runs:
+        by_cause.setdefault((run.ran_once, run.because), []).append(run.job)
+    causes = list(by_cause.items())
+    for (ran_once, because), jobs in causes[:_MAX_NEXT_RUN_LINES]:
+        names = join_truncated(jobs, what="jobs")
+        if ran_once:
+            yield f"{names} could not start if submitted again: {because}"
+        else:
+            yield f"The next run of {names} could not start: {because}"
+    if rest := sum(len(jobs) for _, jobs in causes[_MAX_NEXT_RUN_LINES:]):
+        yield f"{_count_with_noun(rest, 'more job')} could not start again; -o json lists all"
+    yield from (each.removesuffix(".") for each in result.untested_next_runs)
 
 
 def _describe_final_end(job: str) -> str:
@@ -426,7 +444,10 @@ def _describe_effects_on_other_jobs(result: WhatIf) -> str:
         parts.append(f"{_count_with_noun(len(result.admissions), f'{other}Workload')} of Kueue affected")
     elif not (differ or drained) and all(job.starts is not None for job in result.submitted):
         otherwise = " otherwise" if result.taint_evictions else ""
-        parts.append(f"No {other}jobs affected{otherwise}")
+        now = " now" if result.next_runs or result.untested_next_runs else ""
+        parts.append(f"No {other}jobs affected{otherwise or now}")
+    if result.next_runs:
+        parts.append(f"{_count_with_noun(len(result.next_runs), 'job')} could not start again")
     if not result.complete:
         parts.append("The deadline stopped the simulation, so more jobs may be affected")
     return ". ".join(parts)

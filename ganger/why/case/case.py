@@ -58,6 +58,8 @@ class Case:
     """The cache of `cached_for_all_jobs`."""
     tests_next_pod: bool = False
     """Whether one more Pod is enough for a job whose Pods are not known to need each other."""
+    has_run_before: bool = False
+    """Set for a next run: its scheduler exists, and its unmodelled rules have let the last run start."""
 
     @cached_property
     def job(self) -> JobView:
@@ -176,7 +178,15 @@ class Case:
                 ref.kind in SCHEDULED_KINDS and not record_of(before.state, ref.kind, ref.key)
             )
             original = None if before is None or is_new else before.for_other_job(ref)
-            return replace(self, ref=ref, level=0, shared=None, original=original, tests_next_pod=False)
+            return replace(
+                self,
+                ref=ref,
+                level=0,
+                shared=None,
+                original=original,
+                tests_next_pod=False,
+                has_run_before=False,
+            )
 
         return self.cached_for_all_jobs(other_case, (Case.for_other_job, ref))
 
@@ -217,6 +227,7 @@ class Case:
             forked_at,
             self.original or self,
             tests_next_pod=self.tests_next_pod,
+            has_run_before=self.has_run_before,
         )
 
     def after_edits(self, edits: Sequence[Edit]) -> "Case | None":

@@ -18,7 +18,7 @@ from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.operations.past_jobs import CRON_JOB, PastJob, equal_past_jobs
-from ganger.why.operations.resubmission import Resubmission, TestedRun
+from ganger.why.operations.resubmission import Resubmission, TestedRun, without_stuck_jobs
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.remedies.proving import with_remedies
 from ganger.why.remedies.unsubmitted_jobs import (
@@ -138,20 +138,29 @@ class _Search:
             return ""
         if tested.case is None:
             return Audience(equal[0].ref.namespace, self._sees).render(tested.doubt)
-        blame = Blame()
-        if self._without is None:
-            blame = blame_of(tested.case, tested.findings, self._budget, logged_in=self._case)
+        blame = self._blame(tested)
+        ends_stuck_jobs = False
+        if not blame.changes and self._without is None:
+            hidden = self._blame(without_stuck_jobs(tested))
+            ends_stuck_jobs = bool(hidden.changes)
+            blame = hidden if hidden.changes or hidden.limits else blame
         repeats = run.has_earlier_pods
         for job in equal:
-            test_again = partial(self._test_alone, job)
+            test_again = partial(self._test_again, job, ends_stuck_jobs)
             ran_once = job.ran_once and not repeats
             self.blocked.append(
                 BlockedRun(job.ref, ran_once, tested.case, tested.findings, blame, test_again)
             )
         return CUT_SHORT if CUT_SHORT in blame.limits else ""
 
-    def _test_alone(self, job: PastJob) -> TestedRun:
-        return Resubmission(self._case, job).test_on(self._cluster)
+    def _blame(self, tested: TestedRun) -> Blame:
+        if tested.case is None or self._without is not None:
+            return Blame()
+        return blame_of(tested.case, tested.findings, self._budget, logged_in=self._case)
+
+    def _test_again(self, job: PastJob, ends_stuck_jobs: bool) -> TestedRun:
+        tested = Resubmission(self._case, job).test_on(self._cluster)
+        return without_stuck_jobs(tested) if ends_stuck_jobs else tested
 
 
 def _describe_untested(jobs_by_reason: Mapping[str, Sequence[Ref]]) -> Iterator[str]:

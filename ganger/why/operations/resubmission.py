@@ -15,7 +15,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Finding, Outlook, Stage
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.envelope import canonical_json
@@ -27,7 +27,12 @@ from ganger.why.case.case import Case
 from ganger.why.checks.submitted_job import findings_at_stages
 from ganger.why.operations.logged_runs import LoggedRun
 from ganger.why.operations.past_jobs import CRON_JOB, PastJob
-from ganger.why.outlook.prospect import findings_left_for_job_alone, prospect_of, prospect_on
+from ganger.why.outlook.prospect import (
+    ends_of_other_jobs,
+    findings_left_for_job_alone,
+    prospect_of,
+    prospect_on,
+)
 from ganger.why.trial.job_removal import gang_system_of, is_implied_by_pods
 from ganger.why.trial.repeated_runs import (
     GROUP_KINDS,
@@ -85,8 +90,9 @@ class Resubmission:
             create_job_again(trial, job, self._companions_of(job))
             case = _case_on(cluster, trial, self._job.ref)
             if _says_what_it_needs(case):
-                yield _judge(case)
-                if not self._has_gang_of_several_parts(case):
+                tested = _judge(case)
+                if tested.case is not None or not self._has_pods_that_tell_more(case, tested):
+                    yield tested
                     return
         if self._run is None or not self._run.pods:
             yield TestedRun(doubt=("the log does not say which Pods it needs",))
@@ -117,10 +123,12 @@ class Resubmission:
             groups = []
         return [*groups, *self._run.deleted_companions([job, *groups])]
 
-    def _has_gang_of_several_parts(self, case: Case) -> bool:
-        """Return whether only the last Pods show the whole gang, since it has several groups or jobs."""
+    def _has_pods_that_tell_more(self, case: Case, tested: TestedRun) -> bool:
+        """Return True if the job's test leaves a doubt, or its gang has several groups or jobs."""
         if self._run is None or self._job.ref.kind == CRON_JOB.kind.name:
             return False
+        if tested.doubt:
+            return bool(self._run.pods)
         groups = [each for each in self._run.groups if each.kind in GROUP_KINDS and not _is_of_kueue(each)]
         return len(groups) > 1 or (bool(groups) and len(self._run.pods) > (case.job.wanted or 0))
 
@@ -180,7 +188,7 @@ def _says_what_it_needs(case: Case) -> bool:
     if facts is None:
         return False
     if facts.absent or facts.zero or facts.manager:
-        return True
+        return True  # it gets no Pods in this cluster
     return bool(job.missing) and all(role.template for role in job.missing)
 
 
@@ -188,7 +196,7 @@ def _case_on(cluster: Case, trial: Trial, ref: Ref) -> Case:
     """Return the Case of a new job. Its `original` has no job, so no message about the last run counts."""
     nothing = Ref("Job", ref.namespace, "")
     original = replace(cluster.original or cluster, ref=nothing, shared=None)
-    case = replace(cluster.in_trial_state(trial), ref=ref, level=0, original=original)
+    case = replace(cluster.in_trial_state(trial), ref=ref, level=0, original=original, has_run_before=True)
     return case.with_foreign_pods_queued()
 
 
@@ -198,14 +206,36 @@ def _judge(case: Case) -> TestedRun:
     doubts = [each for each in left if each.leaves_placement_open]
     if not (causes or doubts):
         return TestedRun()
+    unplanned = [each for each in doubts if each.code == Code.SCHEDULING_ROOM and not each.not_judged]
+    if unplanned and not causes:
+        return _doubtful(unplanned[0])
     findings = [*causes, *(each for each in left if not each.needs_change)]
     prospect = prospect_of(case, findings) if causes else prospect_on(case, ())
     if prospect.outlook is Outlook.STUCK and prospect.blocker is None:
         return TestedRun(case, findings)
     if prospect.outlook is Outlook.UNKNOWN:
         reason = prospect.doubt or next(iter(doubts), None) or prospect.remains or causes[0]
-        return TestedRun(doubt=reason.summary)
+        return _doubtful(reason)
     return TestedRun()
+
+
+def _doubtful(reason: Finding) -> TestedRun:
+    return TestedRun(doubt=join_phrases(reason.facts[:2], "; ") or reason.summary)
+
+
+def without_stuck_jobs(blocked: TestedRun) -> TestedRun:
+    """Test a blocked run again without the jobs that keep nodes or quota, and never start.
+
+    The same change has often left those jobs half started. They would end if it were undone.
+    """
+    if (case := blocked.case) is None:
+        return blocked
+    ends = ends_of_other_jobs(case, blocked.findings[0])
+    stuck = [job for job in ends.doubtful_jobs if job != case.ref and ends.cause_of_stuck_job(job)]
+    if not stuck:
+        return TestedRun()
+    later = ends.last_copy_with(case.ref).after_end_of(case, stuck)
+    return _judge(later.case_of(case))._replace(is_stand_in=blocked.is_stand_in)
 
 
 def _template_of(pod: RunObject) -> Manifest:

@@ -181,7 +181,7 @@ def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
     left = findings_left_for_job_alone(later, before)
     if (cause := next((each for each in left if each.needs_change), None)) is None:
         # A scheduler that names the lack of room which ganger finds has no objection of its own.
-        is_confirmed = any(
+        is_confirmed = later.has_run_before or any(
             each.agrees and each.is_blocking and each.stage is Stage.SCHEDULING for each in before
         )
         # A NodePool that may add the nodes is enough, unless its autoscaler leaves the Pods unanswered.

@@ -249,6 +249,8 @@ def _is_scheduler_active(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     state, job = case.state, case.job
     if state.observed is None:
         return name in state.config.scheduler_names
+    if case.has_run_before:
+        return True
     if name in (DEFAULT_SCHEDULER, *state.schedules) or any(
         _was_bound_or_refused(pod) for pod in job.pending if pod.spec.scheduler == name
     ):

@@ -1,0 +1,394 @@
+"""A job runs on three nodes of 8 GPUs, and goes. Arithmetic says whether it can run again."""
+
+import json
+from contextlib import contextmanager
+from copy import deepcopy
+from itertools import count
+
+import pytest
+
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.domain.workloads.user_job_kinds import parse_job_kinds
+from ganger.report.projection import build_projection
+from ganger.testing.manifests import GPU, composite, group, group_with_pods
+from ganger.why.case.case import NO_JOB, Case
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.operations.next_runs import NONE_TESTED, blocked_next_runs
+from support.commands.cli_world import Ganger
+from support.objects.job_objects import condition, new_job, owned
+from support.objects.sample_jobs import SAMPLES, own_kind
+from support.questions.creating import CREATED, spec_of, thing
+from support.running.observed import observed
+
+OWN_KINDS = parse_job_kinds([(own_kind(2, 8).written[0], "kinds.yaml")])
+SERVICES = ("Deployment", "LeaderWorkerSet", "RayService", "ReplicaSet", "StatefulSet")
+KUEUE = "kueue.x-k8s.io/v1beta1"
+QUEUED = {"kueue.x-k8s.io/queue-name": "main"}
+
+
+def node(index, gpus=8):
+    room = {"cpu": "64", "memory": "64Gi", "pods": "110", GPU: str(gpus)}
+    made = thing("Node", f"n{index}", namespace="", status={"allocatable": room})
+    made["metadata"]["labels"] = {"pool": f"p{index}"}
+    return made
+
+
+class Record:
+    """What a watch reports. Each step takes ten minutes."""
+
+    def __init__(self, folder):
+        self._folder = folder
+        self._steps = count(1)
+        self.changes = []
+        self.see("ADDED", *map(node, range(3)), thing("Namespace", "team", namespace=""))
+
+    def see(self, change, *objects):
+        step = next(self._steps)
+        now = rfc3339(parse_rfc3339(CREATED) + step * 600 * SECOND)
+        clock = thing("Namespace", f"step-{step}", namespace="")
+        for each in (clock, *objects) if change == "ADDED" else (clock,):
+            each["metadata"]["creationTimestamp"] = now
+        self.changes.append({"type": "ADDED", "object": clock})
+        self.changes += ({"type": change, "object": deepcopy(each)} for each in objects)
+
+    def start(self, objects):
+        objects = json.loads(json.dumps(objects).replace('"uid-', f'"{len(self.changes)}-'))
+        self.see("ADDED", *objects)
+        self.bind(objects)
+        return objects
+
+    def bind(self, objects):
+        pods = [each for each in objects if each["kind"] == "Pod"]
+        for index, pod in enumerate(pods):
+            pod.update(spec=pod["spec"] | {"nodeName": f"n{index % 3}"}, status={"phase": "Running"})
+        self.see("MODIFIED", *pods)
+
+    def run(self, objects, stays=()):
+        self.see("DELETED", *(each for each in self.start(objects)[::-1] if each["kind"] not in stays))
+
+    @contextmanager
+    def next_runs(self, budget=None, back=0, **options):
+        with observed(self._folder, self.changes, declarations=OWN_KINDS) as cluster:
+            state = cluster.state_at(cluster.position - back)
+            case = Case(cluster, state, state.at, NO_JOB)
+            yield blocked_next_runs(case, build_projection(cluster).jobs, budget or SearchBudget(), **options)
+
+    def blocked(self, **options):
+        """Return the names of the objects to blame, by the name of each blocked job."""
+        with self.next_runs(**options) as runs:
+            assert runs.unexamined == ()
+            return {run.job.name: {each.ref.name for each in run.blame.changes} for run in runs.blocked}
+
+
+@pytest.fixture
+def record(tmp_path):
+    return Record(tmp_path)
+
+
+def pod_spec(**fields):
+    return spec_of({GPU: "8"}, {GPU: "8"}, **fields)
+
+
+def pods(name, size, labels=(), **fields):
+    made = [thing("Pod", f"{name}-{index}", spec=pod_spec(**fields)) for index in range(size)]
+    for each in made:
+        each["metadata"]["labels"] = dict(labels)
+    return made
+
+
+def job(name="train", size=3, labels=None, **fields):
+    spec = {"parallelism": size, "completions": size, "completionMode": "Indexed"}
+    made = new_job("Job", name, labels=labels, template={"spec": pod_spec(**fields)}, **spec)
+    return [made, *(owned(each, made) for each in pods(name, size, **fields))]
+
+
+def in_team(manifest):
+    return manifest | {"metadata": thing("", manifest["metadata"]["name"])["metadata"]}
+
+
+def member_of(name):
+    return {"schedulingGroup": {"podGroupName": name}}
+
+
+def native_gang(name="train", size=3):
+    return [in_team(group(name, size)), *pods(name, size, **member_of(name))]
+
+
+def labelled_gang(name="train", size=3):
+    return pods(name, size, {GANG_NAME: name, GANG_MINIMUM: str(size)}, schedulerName="ganger")
+
+
+def tree(name="train", size=3):
+    objects = [in_team(composite(name, size))]
+    for leaf in (f"leaf{index}-of-{name}" for index in range(size)):
+        objects += [in_team(group_with_pods(leaf, 1, [], parent=name)[0]), *pods(leaf, 1, **member_of(leaf))]
+    return objects
+
+
+def job_with_own_group(name="train", size=3):
+    return [in_team(group(f"gang-{name}", size)), *job(name, size, **member_of(f"gang-{name}"))]
+
+
+def pods_before_group(name="train", size=3):
+    return native_gang(name, size)[::-1]
+
+
+def job_of_other_scheduler(name="train", size=3):
+    return job(name, size, schedulerName="other")
+
+
+def job_of_unread_kind(name="train", size=3):
+    return [owned(each, thing("Run", name, api="example.com/v1")) for each in native_gang(name, size)]
+
+
+GANGS = [
+    job,
+    native_gang,
+    labelled_gang,
+    tree,
+    job_with_own_group,
+    pods_before_group,
+    job_of_other_scheduler,
+    job_of_unread_kind,
+]
+
+
+def quota(gpus):
+    hard = {f"requests.{GPU}": str(gpus)}
+    return thing(
+        "ResourceQuota", "gpus", spec={"hard": hard}, status={"hard": hard, "used": dict.fromkeys(hard, "0")}
+    )
+
+
+def cluster_queue(**gpus):
+    flavors = [
+        {"name": name, "resources": [{"name": GPU, "nominalQuota": each}]} for name, each in gpus.items()
+    ]
+    spec = {"namespaceSelector": {}, "resourceGroups": [{"coveredResources": [GPU], "flavors": flavors}]}
+    return thing("ClusterQueue", "all", api=KUEUE, namespace="", spec=spec)
+
+
+def install_kueue(record):
+    for pool in ("p0", "p1"):
+        record.see(
+            "ADDED",
+            thing("ResourceFlavor", pool, api=KUEUE, namespace="", spec={"nodeLabels": {"pool": pool}}),
+        )
+    record.see(
+        "ADDED",
+        cluster_queue(p0=8, p1=8),
+        thing("LocalQueue", "main", api=KUEUE, spec={"clusterQueue": "all"}),
+    )
+
+
+@pytest.mark.slow(one_in=8, ci_one_in=4)
+@pytest.mark.parametrize("kind", SAMPLES)
+def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(record, kind):
+    sample = SAMPLES[kind](3, 8)
+    text = json.dumps([*sample.written, *sample.children])
+    objects = json.loads(text.replace('"completions"', '"completionMode": "Indexed", "completions"'))
+    record.run(objects, stays=("CronJob", "JobKind", "ClusterTrainingRuntime"))
+    record.see("DELETED", node(2))
+    assert record.blocked(back=1) == {}
+    assert record.blocked() == ({} if kind.startswith(SERVICES) else {"train": {"n2"}})
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize("gang", GANGS)
+def test_only_gangs_that_no_longer_fit_are_blocked_and_equal_gangs_are_tested_once(record, gang):
+    for name, size in {"a": 3, "b": 2, "c": 3, "d": 2}.items():
+        record.run(gang(name, size))
+    record.see("DELETED", node(2))
+    totals = set()
+    assert record.blocked(on_progress=lambda _, total: totals.add(total)) == {"a": {"n2"}, "c": {"n2"}}
+    assert totals == {2}
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("gang", [job, native_gang, tree])
+def test_a_lowered_quota_blocks_a_job_and_bare_pods(record, gang):
+    record.see("ADDED", quota(24))
+    record.run(gang("large", 3))
+    record.run(gang("small", 2))
+    record.see("MODIFIED", quota(16))
+    with record.next_runs() as runs:
+        (run,) = runs.blocked
+        assert (run.job.name, run.blame.changes[0].ref.name) == ("large", "gpus")
+        assert "ResourceQuota" in Audience().render(run.first_remedy(SearchBudget()).phrase)
+
+
+def test_jobs_that_share_a_gang_are_tested_with_the_whole_gang(record):
+    record.run([in_team(group("all", 3)), *job("a", 1, **member_of("all")), *job("b", 2, **member_of("all"))])
+    record.see("DELETED", node(2))
+    assert record.blocked(back=1) == {}
+    assert record.blocked() == {"a": {"n2"}, "b": {"n2"}}
+
+
+def test_a_job_that_only_waits_or_has_a_run_is_not_blocked(record):
+    record.run(job("waits", 2))
+    record.run(job("again-bcdfg"))
+    record.start(job("runs", 2))
+    record.see("ADDED", *job("again-hjklm"))
+    record.see("DELETED", node(2))
+    assert record.blocked() == {}
+
+
+def test_the_last_run_of_a_series_counts_and_single_runs_come_last(record):
+    for name, size in {"a": 3, "grew-bcdfg": 1, "grew-hjklm": 3, "less-bcdfg": 3, "less-hjklm": 1}.items():
+        record.run(job(name, size))
+    record.see("DELETED", node(2))
+    with record.next_runs() as runs:
+        assert [(run.job.name, run.ran_once) for run in runs.blocked] == [("grew-hjklm", False), ("a", True)]
+
+
+def test_a_group_that_stays_runs_again_with_its_last_pods(record):
+    record.run(native_gang(), stays=["PodGroup"])
+    record.run(pods("second", 3, **member_of("train")))
+    record.see("DELETED", node(2))
+    with record.next_runs() as runs:
+        assert [(run.ran_once, len(run.case.job.pods)) for run in runs.blocked] == [(False, 3)]
+
+
+def test_a_finished_job_that_still_exists_is_submitted_again(record):
+    finished, *members = record.start(job())
+    record.see("MODIFIED", *(each | {"status": {"phase": "Succeeded"}} for each in members))
+    record.see("MODIFIED", finished | {"status": {"succeeded": 3, **condition("Complete")}})
+    record.see("DELETED", node(2))
+    assert record.blocked() == {"train": {"n2"}}
+
+
+def test_jobs_that_are_named_after_their_pools_are_not_equal(record):
+    for pool in ("p0", "p2"):
+        record.run(job(pool, 1, nodeSelector={"pool": pool}))
+    record.see("DELETED", node(2))
+    assert record.blocked() == {"p2": {"n2"}}
+
+
+def test_a_half_started_job_does_not_hide_the_change(record):
+    record.run(job())
+    record.see("DELETED", node(2))
+    record.see("ADDED", *(half := job("half")))
+    record.bind(half[:3])
+    assert record.blocked() == {"train": {"n2"}}
+
+
+@pytest.mark.parametrize("is_suspended", [False, True])
+def test_a_cron_job_counts_without_a_run_unless_it_is_suspended(record, is_suspended):
+    template = {"spec": job()[0]["spec"]}
+    record.see("ADDED", new_job("CronJob", schedule="0 0 1 6 *", suspend=is_suspended, jobTemplate=template))
+    record.see("DELETED", node(2))
+    assert record.blocked() == ({} if is_suspended else {"train": {"n2"}})
+
+
+def test_jobs_of_a_hidden_or_deleted_namespace_are_left_out(record):
+    record.run(job())
+    record.see("DELETED", node(2))
+    assert record.blocked(sees=lambda subject: "/team/" not in subject) == {}
+    record.see("DELETED", thing("Namespace", "team", namespace=""))
+    assert record.blocked() == {}
+
+
+COMPANIONS = [
+    pytest.param(
+        thing("ResourceClaimTemplate", "own", api="resource.k8s.io/v1", spec={"spec": {"devices": {}}}),
+        {"resourceClaims": [{"name": "x", "resourceClaimTemplateName": "own"}]},
+        id="claim template",
+    ),
+    pytest.param(
+        thing("PersistentVolumeClaim", "own", spec={"accessModes": ["ReadWriteMany"], "volumeName": "gone"}),
+        {"volumes": [{"name": "x", "persistentVolumeClaim": {"claimName": "own"}}]},
+        id="volume claim",
+    ),
+    pytest.param(thing("ServiceAccount", "own"), {"serviceAccountName": "own"}, id="account"),
+]
+
+
+@pytest.mark.parametrize("is_separate", [False, True])
+@pytest.mark.parametrize(("companion", "fields"), COMPANIONS)
+def test_only_what_was_deleted_with_the_job_comes_back(record, companion, fields, is_separate):
+    record.see("ADDED", thing("ServiceAccount", "default"))
+    own, *objects = record.start([companion, *job(**fields)])
+    record.see("DELETED", *objects, *([] if is_separate else [own]))
+    record.see("DELETED", *([own] if is_separate else []))
+    assert list(record.blocked()) == (["train"] if is_separate else [])
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("seen", ["suspended", "admitted", "Pod"])
+def test_the_flavor_that_kueue_chose_does_not_stay(record, seen):
+    install_kueue(record)
+    admitted = job(size=1, labels=QUEUED, nodeSelector={"pool": "p0"})
+    if seen == "suspended":
+        submitted = job(size=1, labels=QUEUED)[0]
+        submitted["spec"]["suspend"] = True
+        record.see("ADDED", submitted)
+    elif seen == "Pod":
+        admitted = pods("train", 1, QUEUED, nodeSelector={"pool": "p0"})
+    record.see("ADDED", *admitted)
+    record.bind(admitted)
+    record.see("DELETED", *admitted, node(0))
+    record.see("MODIFIED", cluster_queue(p1=8))
+    assert record.blocked() == {}
+    record.see("MODIFIED", cluster_queue(p1=4))
+    assert list(record.blocked().values()) == [{"all"}]
+
+
+def test_what_the_deadline_leaves_is_named(record):
+    record.run(job())
+    with record.next_runs(SearchBudget(stop=lambda: True)) as runs:
+        assert runs.unexamined == (NONE_TESTED,)
+    begun = []
+    with record.next_runs(
+        SearchBudget(stop=lambda: bool(begun)), on_progress=lambda *_: begun.append(1)
+    ) as runs:
+        assert runs.unexamined == (
+            "The next run of Job team/train was not fully tested: the deadline has passed.",
+        )
+
+
+@pytest.fixture
+def ganger(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    return Ganger(capsys, monkeypatch)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("change", ["--drain n1", "--delete node/n1", "-f quota.json"])
+def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_path, change):
+    record.see("ADDED", quota(24))
+    for name, size in [("blocked-before", 3), ("pair", 2), ("pair", 2), ("single", 1)]:
+        record.run(job(name, size))
+    record.see("DELETED", node(2))
+    (tmp_path / "watch.jsonl").write_text("\n".join(map(json.dumps, record.changes)))
+    (tmp_path / "quota.json").write_text(json.dumps(quota(8)))
+    result = ganger("whatif", "--from", "watch.jsonl", *change.split())
+    assert result.code == 0
+    assert result.out.startswith("No jobs affected now. 1 job could not start again\n")
+    assert "The next run of Job/team/pair could not start: " in result.out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("gang", [native_gang, labelled_gang, tree])
+@pytest.mark.parametrize("is_pruned", [False, True])
+def test_whatif_names_the_next_run_in_a_simulated_log(ganger, tmp_path, gang, is_pruned):
+    def run(*words):
+        result = ganger(*words)
+        assert result.code == 0, result.err
+        return result.out
+
+    objects = [*map(node, range(3)), *gang()]
+    for each in objects:
+        each["metadata"]["annotations"] = {"ganger.dev/run-seconds": "600"}
+        del each["metadata"]["uid"]
+    (tmp_path / "all.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    run("apply", "-f", "all.json")
+    created = len(run("log", "export").splitlines())
+    run("run", "--until-settled", "--virtual-time")
+    (tmp_path / "log.jsonl").write_text(
+        run("log", "export", *(("--since", str(created)) if is_pruned else ()))
+    )
+    answer = json.loads(run("whatif", "--from", "log.jsonl", "--cordon", "n0", "-o", "json"))
+    assert [each["job"].partition("/")[2] for each in answer["nextRuns"]] == ["team/train"]
+    assert answer["untestedNextRuns"] == []
