@@ -19,6 +19,7 @@ MODULES = {
     "cycle": ("P16", "P19"),
     "history": ("P17", "P18"),
     "blame": ("P153", "P154"),
+    "changes": ("P200", "P201", "P202", "P203"),
     "rejections": ("P150", "P151", "P152"),
     "tenants": ("P196", "P197"),
     "old_log": ("P180",),

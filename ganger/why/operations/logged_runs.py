@@ -13,6 +13,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.read_objects import REPORT_KINDS
+from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.kueue import queue_name_of
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
@@ -95,6 +96,10 @@ def objects_named_by(manifest: Manifest, namespace: str) -> Iterator[tuple[str, 
             yield KINDS_BY_NAMING_FIELD[field], f"{namespace}/{part[field]}"
 
 
+def object_exists(state: State, kind: str, key: str) -> bool:
+    return record_of(state, kind, key) is not None or key in state.read_objects.get(kind, {})
+
+
 def is_deleted_with(deletion: ev.Event, events_of_run: Iterable[ev.Event]) -> bool:
     """Return whether an object was deleted in one clean-up with an object of a run."""
     return any(abs(each.at - deletion.at) <= _TOGETHER_US for each in events_of_run if is_deletion(each))
@@ -175,8 +180,7 @@ class LoggedRun:
         return pending[len(objects) :]
 
     def _deleted_companion(self, kind: str, key: str) -> RunObject | None:
-        state = self._case.state
-        if record_of(state, kind, key) or key in state.read_objects.get(kind, {}):
+        if object_exists(self._case.state, kind, key):
             return None
         events = recent_events(self._case, f"{kind}/{key}")
         versions = [each for each in objects_in(events) if (each.kind, each.key) == (kind, key)]

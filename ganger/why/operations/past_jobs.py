@@ -5,8 +5,7 @@ A week can have thousands of jobs. So their histories are read in pages, and onl
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from hashlib import blake2b
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.json import encode
 
@@ -27,26 +26,23 @@ from ganger.store.chain import StoredEvent
 from ganger.why.blame.series import series_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.operations.logged_runs import (
-    KINDS_BY_NAMING_FIELD,
     first_position_of,
     is_deleted_with,
     is_deletion,
     job_as_submitted,
+    object_exists,
     objects_in,
     objects_named_by,
     ref_of_row,
 )
+from ganger.why.operations.run_digests import digest_of_run
 from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.worker.object_views import record_of
 
 CRON_JOB: Final = CronJobReader.declared
 _PAGE: Final = 200
 _TYPES_WITH_OBJECTS: Final = ("Added", "GroupUpdated", "Deleted", "ObjectObserved", "ObjectGone")
-_FIELDS_OF_ONE_RUN: Final = frozenset(("image", "nodeName", "schedule", "ganger.dev/run-seconds"))
-_FIELDS_WITH_LABELS: Final = ("labels", "annotations", "labelSelector")
-_WORDS_OF_CHOICES: Final = ("queue", "priority", "topology")
-"""The value of a label with such a word in its key counts, even if it is also the job's name."""
-_OTHER_SERVICES: Final = ("DaemonSet", "Node", "ReplicaSet", "ReplicationController")
+_OTHER_SERVICES: Final = ("DaemonSet", "Node", "RayService", "ReplicaSet", "ReplicationController")
 
 
 class PastJob(NamedTuple):
@@ -77,7 +73,9 @@ def equal_past_jobs(
         ref = Ref.parse(cron_job.subject)
         if sees(ref.subject):
             last, likeness = _last_start_among(case, by_series.get(ref, ()))
-            equal[ref.namespace, _digest(ref, [cron_job]), likeness].append(PastJob(ref, last))
+            equal[ref.namespace, digest_of_run(case.state, ref, [cron_job]), likeness].append(
+                PastJob(ref, last)
+            )
     for series, names in by_series.items():
         if series.kind == CRON_JOB.kind.name and CRON_JOB.name in case.state.read_objects:
             continue
@@ -183,7 +181,7 @@ class _Histories:
         for row, events, objects, named in runs:
             ref = ref_of_row(row)
             series = _series_or_creator_of(ref, objects)
-            if objects and readers_in(self._case.state)[objects[0].kind].is_service:
+            if objects and self._never_ends(objects[0].kind):
                 continue
             fates = []
             for subject in named:
@@ -191,8 +189,19 @@ class _Histories:
                 objects += [each for each in objects_in(history) if each.subject == subject][-1:]
                 fates += [is_deleted_with(each, events) for each in history[-1:] if is_deletion(each)]
             has_pods = any(each.kind not in GROUP_KINDS for each in objects)
-            likeness = row.kind, row.queue, row.needs, row.gpus, _digest(ref, objects), *fates
+            likeness = (
+                row.kind,
+                row.queue,
+                row.needs,
+                row.gpus,
+                digest_of_run(self._case.state, ref, objects),
+                *fates,
+            )
             yield row, series, likeness if has_pods else ref
+
+    def _never_ends(self, kind: str) -> bool:
+        reader = readers_in(self._case.state)[kind]
+        return reader.is_service or reader.ends is False
 
     def _position_before(self, row: JobRow) -> int:
         first = first_position_of(row)
@@ -218,7 +227,7 @@ class _Histories:
             yield from (each for each in objects_in(events) if each.kind in SCHEDULED_KINDS)
 
     def _further_subjects(self, row: JobRow, objects: Sequence[RunObject]) -> list[str]:
-        """Return the deleted objects that a run names. An object that exists is compared by its name."""
+        """Return the groups and the deleted objects that a run names. Others are compared by name."""
         state = self._case.state
         named = dict.fromkeys(
             each for one in objects for each in objects_named_by(one.manifest, row.namespace)
@@ -227,9 +236,7 @@ class _Histories:
         return [
             f"{kind}/{key}"
             for kind, key in named
-            if (kind, key) not in own
-            and record_of(state, kind, key) is None
-            and key not in state.read_objects.get(kind, {})
+            if (kind, key) not in own and (kind in GROUP_KINDS or not object_exists(state, kind, key))
         ]
 
     def _groups_below(self, root: Ref) -> list[str]:
@@ -277,33 +284,3 @@ def _series_or_creator_of(ref: Ref, objects: Sequence[RunObject]) -> Ref:
         if owner.get("kind") in JOB_CREATOR_KINDS:
             return Ref(owner["kind"], ref.namespace, owner["name"])
     return series_of(ref, manifest)
-
-
-def _digest(job: Ref, objects: Sequence[RunObject]) -> bytes:
-    """Return a digest of `objects` without what only names one run."""
-    subjects = {each.subject for each in objects}
-    marks = {job.name, *(each.name for each in objects), *(each.uid for each in objects)}
-
-    def anonymous(value: Any, field: str, is_label: bool) -> Any:
-        if isinstance(value, dict):
-            is_label = is_label or field in _FIELDS_WITH_LABELS
-            return {
-                key: anonymous(each, key, is_label)
-                for key, each in value.items()
-                if key not in _FIELDS_OF_ONE_RUN
-            }
-        if isinstance(value, list):
-            return [anonymous(each, field, is_label) for each in value]
-        if value not in marks:
-            return value
-        if field in KINDS_BY_NAMING_FIELD:
-            return "" if f"{KINDS_BY_NAMING_FIELD[field]}/{job.namespace}/{value}" in subjects else value
-        is_choice = any(word in field.lower() for word in _WORDS_OF_CHOICES)
-        return "" if is_label and not is_choice else value
-
-    written = []
-    for each in objects:
-        metadata = each.manifest["metadata"]
-        fields = {"labels": metadata.get("labels"), "annotations": metadata.get("annotations")}
-        written.append([each.kind, fields, each.manifest.get("spec"), each.manifest.get("wrapped")])
-    return blake2b(encode(anonymous(written, "", False)), digest_size=16).digest()

@@ -124,13 +124,13 @@ class Resubmission:
         return [*groups, *self._run.deleted_companions([job, *groups])]
 
     def _has_pods_that_tell_more(self, case: Case, tested: TestedRun) -> bool:
-        """Return True if the job's test leaves a doubt, or its gang has several groups or jobs."""
+        """Return True for a gang with several groups or jobs, or whose test has left a doubt."""
         if self._run is None or self._job.ref.kind == CRON_JOB.kind.name:
             return False
-        if tested.doubt:
-            return bool(self._run.pods)
         groups = [each for each in self._run.groups if each.kind in GROUP_KINDS and not _is_of_kueue(each)]
-        return len(groups) > 1 or (bool(groups) and len(self._run.pods) > (case.job.wanted or 0))
+        if not groups:
+            return False
+        return bool(tested.doubt) or len(groups) > 1 or len(self._run.pods) > (case.job.wanted or 0)
 
     def _tests_of_pods(self, cluster: Case, run: LoggedRun) -> Iterator[TestedRun]:
         groups = [each for each in run.groups if not _is_of_kueue(each)]
@@ -206,9 +206,8 @@ def _judge(case: Case) -> TestedRun:
     doubts = [each for each in left if each.leaves_placement_open]
     if not (causes or doubts):
         return TestedRun()
-    unplanned = [each for each in doubts if each.code == Code.SCHEDULING_ROOM and not each.not_judged]
-    if unplanned and not causes:
-        return _doubtful(unplanned[0])
+    if not causes and (open_question := next(filter(_may_hide_a_shortage, doubts), None)):
+        return _doubtful(open_question)
     findings = [*causes, *(each for each in left if not each.needs_change)]
     prospect = prospect_of(case, findings) if causes else prospect_on(case, ())
     if prospect.outlook is Outlook.STUCK and prospect.blocker is None:
@@ -217,6 +216,12 @@ def _judge(case: Case) -> TestedRun:
         reason = prospect.doubt or next(iter(doubts), None) or prospect.remains or causes[0]
         return _doubtful(reason)
     return TestedRun()
+
+
+def _may_hide_a_shortage(doubt: Finding) -> bool:
+    """Return True if Pods or devices were not placed. The last run's start settles other doubts."""
+    is_unplanned = doubt.code == Code.SCHEDULING_ROOM and not doubt.not_judged
+    return is_unplanned or "resourceClaims" in doubt.not_judged
 
 
 def _doubtful(reason: Finding) -> TestedRun:

@@ -13,7 +13,7 @@ from msgspec import Raw
 
 from ganger.domain.findings.edits import DeleteObject, Manifest
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, PERSISTENT_VOLUME_CLAIM, POD_GROUP
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, PERSISTENT_VOLUME_CLAIM, POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
@@ -93,7 +93,6 @@ def create_pods_again(trial: Trial, pods: Sequence[RunObject], companions: Seque
     events: list[Payload] = []
     for each in pods:
         pod = _as_new(trial, each, companions)
-        pod["spec"].pop("nodeName", None)
         claims = PlannedClaims(trial, each.key.partition("/")[0], pod["spec"])
         events += claims.events_for_pod(pod["metadata"], pod["spec"], each.group)
     state = trial.apply_events(events).state
@@ -152,9 +151,19 @@ def _as_new(trial: Trial, old: RunObject, companions: Iterable[RunObject] = ()) 
     untestable = {each.name for each in companions if _is_bound_before_scheduling(trial.state, each)}
     for spec in _pod_specs_in(manifest):
         spec.pop("schedulingGates", None)
+        node = spec.pop("nodeName", None)
+        if node and old.kind != POD.name:
+            spec |= _rules_for_only(node)
         if untestable and spec.get("volumes"):
             spec["volumes"] = [each for each in spec["volumes"] if _claim_name_of(each) not in untestable]
     return manifest
+
+
+def _rules_for_only(node: str) -> Manifest:
+    """Return the fields that stand for the `nodeName` of a template, which no scheduler would see."""
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    return {"affinity": {"nodeAffinity": required}, "tolerations": [{"operator": "Exists"}]}
 
 
 def _claim_name_of(volume: Manifest) -> str | None:

@@ -17,13 +17,14 @@ from ganger.why.case.case import NO_JOB, Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.operations.next_runs import NONE_TESTED, blocked_next_runs
 from support.commands.cli_world import Ganger
+from support.objects import devices
 from support.objects.job_objects import condition, new_job, owned
 from support.objects.sample_jobs import SAMPLES, own_kind
 from support.questions.creating import CREATED, spec_of, thing
 from support.running.observed import observed
 
 OWN_KINDS = parse_job_kinds([(own_kind(2, 8).written[0], "kinds.yaml")])
-SERVICES = ("Deployment", "LeaderWorkerSet", "RayService", "ReplicaSet", "StatefulSet")
+SERVICES = ("Deployment", "LeaderWorkerSet", "RayCluster", "RayService", "ReplicaSet", "StatefulSet")
 KUEUE = "kueue.x-k8s.io/v1beta1"
 QUEUED = {"kueue.x-k8s.io/queue-name": "main"}
 
@@ -266,6 +267,13 @@ def test_jobs_that_are_named_after_their_pools_are_not_equal(record):
     assert record.blocked() == {"p2": {"n2"}}
 
 
+def test_a_template_with_a_node_name_needs_that_node(record):
+    for name in ("n0", "n2"):
+        record.run(job(f"on-{name}", 1, nodeName=name))
+    record.see("DELETED", node(2))
+    assert record.blocked() == {"on-n2": {"n2"}}
+
+
 def test_a_half_started_job_does_not_hide_the_change(record):
     record.run(job())
     record.see("DELETED", node(2))
@@ -308,7 +316,12 @@ COMPANIONS = [
 @pytest.mark.parametrize("is_separate", [False, True])
 @pytest.mark.parametrize(("companion", "fields"), COMPANIONS)
 def test_only_what_was_deleted_with_the_job_comes_back(record, companion, fields, is_separate):
-    record.see("ADDED", thing("ServiceAccount", "default"))
+    record.see(
+        "ADDED",
+        thing("ServiceAccount", "default"),
+        devices.resource("DeviceClass", "any"),
+        devices.pool(devices.gpus(1)),
+    )
     own, *objects = record.start([companion, *job(**fields)])
     record.see("DELETED", *objects, *([] if is_separate else [own]))
     record.see("DELETED", *([own] if is_separate else []))
@@ -333,6 +346,14 @@ def test_the_flavor_that_kueue_chose_does_not_stay(record, seen):
     assert record.blocked() == {}
     record.see("MODIFIED", cluster_queue(p1=4))
     assert list(record.blocked().values()) == [{"all"}]
+
+
+def test_devices_that_were_not_read_leave_the_run_untested(record):
+    template, fields = COMPANIONS[0].values
+    record.run([template, *job(**fields)])
+    with record.next_runs() as runs:
+        assert runs.blocked == ()
+        assert "kubectl get resourceslices" in runs.unexamined[0]
 
 
 def test_what_the_deadline_leaves_is_named(record):
