@@ -141,6 +141,7 @@ class Fix:
     SCALE_BACK: Final = RemedyKind("scaleBack", Harm.NOTHING)
     SCALE_UP: Final = RemedyKind("scaleUp", Harm.MORE_NODES)
     SELECT_NAMESPACE: Final = RemedyKind("selectNamespace", Harm.LIFTS_POLICY)
+    SELECT_NEW_VALUE: Final = RemedyKind("selectNewValue", Harm.AS_MEANT)
     SHRINK_SERVICE: Final = RemedyKind("shrinkService", Harm.NOTHING)
     START_BINDER: Final = RemedyKind("startBinder", Harm.NOTHING)
     START_SCHEDULER: Final = RemedyKind("startScheduler", Harm.NOTHING)

@@ -11,6 +11,7 @@ from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.reported_labels import is_discovered
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.counterfactuals.cordons import search_fewest_nodes
 from ganger.why.counterfactuals.search_context import SearchContext
@@ -91,7 +92,7 @@ def _missing_labels_remedy(context: SearchContext, labels: Mapping[str, str], na
     if hardware := set(map(_hardware_of, labelled)):
         misdescribes = any(_hardware_of(facts(name)) not in hardware for name in names)
     else:
-        misdescribes = any(map(DESCRIBES_HARDWARE.search, added))
+        misdescribes = any(DESCRIBES_HARDWARE.search(key) or is_discovered(key, None) for key in added)
     return replace(label_nodes_remedy(added, names), misplaces=misdescribes)
 
 

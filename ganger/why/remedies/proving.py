@@ -168,16 +168,15 @@ class _RemedyTests:
         return RemedyResults(findings, tuple(self._not_tried), "", tuple(failures), self._needs_repair, blame)
 
     def _with_undo_remedy(self, findings: list[Finding], blame: Blame) -> list[Finding]:
-        """Add the remedy that undoes the blamed changes. Its one test is made even if the budget is spent."""
+        """Add the remedy that undoes the blamed changes. It is tested even if the budget is spent."""
         if not blame.changes:
             return findings
-        from ganger.why.remedies.undo_remedy import is_undoing_offered, undo_remedy, with_undo_remedy
+        from ganger.why.remedies.undo_remedy import with_remedies_for_changes
 
-        if is_undoing_offered(findings, blame.changes):
-            return findings
-        proposed = undo_remedy(self._case, blame.changes)
-        undo = verify_remedy(self._case, self._findings, proposed, SearchBudget(1))
-        return with_undo_remedy(findings, undo)
+        def verify(remedy: Remedy) -> Remedy:
+            return verify_remedy(self._case, self._findings, remedy, SearchBudget(1))
+
+        return with_remedies_for_changes(self._case, findings, blame.changes, verify)
 
     @contextmanager
     def _skip_search_on_failure(self, name: str) -> Iterator[None]:

@@ -1,6 +1,6 @@
 """The remedy that undoes the changes which stop a job. The changes may have been meant, and it says so."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain
 from typing import Final, NamedTuple
@@ -38,6 +38,7 @@ from ganger.why.checks.awaited.ending_jobs import running_job_of
 from ganger.why.counterfactuals.cordons import uncordon_remedy
 from ganger.why.counterfactuals.node_labels import DESCRIBES_HARDWARE
 from ganger.why.counterfactuals.search_context import combine_remedies
+from ganger.why.remedies.new_label_values import is_new_fact, select_new_values_remedy
 
 _KINDS_THAT_SHARE_OUT: Final = (
     "ClusterQueue",
@@ -65,7 +66,47 @@ _KINDS_WITH_EXACT_UNDOING: Final = (Fix.CREATE_OBJECT, Fix.LABEL_NODES)
 """Other remedies of these kinds only guess what the log knows."""
 
 
-def is_undoing_offered(findings: Sequence[Finding], changes: Sequence[Change]) -> bool:
+def with_remedies_for_changes(
+    case: Case, findings: Sequence[Finding], changes: Sequence[Change], verify: Callable[[Remedy], Remedy]
+) -> list[Finding]:
+    """Add the remedy that undoes `changes`, tested by `verify`. A label that reports a fact stays."""
+    if _is_undoing_offered(findings, changes):
+        return list(findings)
+    if any(map(is_new_fact, changes)):
+        findings = _without_remedies(findings, Fix.LABEL_NODES)
+        findings = _with_new_values_selected(case, findings, changes, verify)
+    return _with_undo_remedy(findings, verify(_undo_remedy(case, changes)))
+
+
+def _without_remedies(findings: Sequence[Finding], kind: RemedyKind) -> list[Finding]:
+    return [
+        replace(finding, remedies=tuple(each for each in finding.remedies if each.kind is not kind))
+        for finding in findings
+    ]
+
+
+def _with_new_values_selected(
+    case: Case, findings: Sequence[Finding], changes: Sequence[Change], verify: Callable[[Remedy], Remedy]
+) -> Sequence[Finding]:
+    """Add the remedy that selects the new facts and undoes the other changes, unless it fails its test."""
+    selection = select_new_values_remedy(case, list(filter(is_new_fact, changes)))
+    if selection is None:
+        return findings
+    condition = "it works on such nodes"
+    others = [change for change in changes if not is_new_fact(change)]
+    if selection.edits:
+        selection = verify(selection)
+    if selection.leaves_job_blocked and others:
+        undo = _undo_remedy(case, others)
+        condition = " and ".join(filter(None, (condition, undo.condition)))
+        selection = verify(combine_remedies(undo, selection))
+    if selection.leaves_job_blocked:
+        return findings
+    main, *rest = _without_remedies(findings, Fix.CORRECT_VALUE)  # that remedy only guesses the value
+    return [replace(main, remedies=(replace(selection, condition=condition), *main.remedies)), *rest]
+
+
+def _is_undoing_offered(findings: Sequence[Finding], changes: Sequence[Change]) -> bool:
     """Whether another remedy already opens the closed queue, or moves or stops the new services."""
     if all(
         change.ref.kind == "Queue" and change.fields and change.fields[0].path[0] == "status"
@@ -81,7 +122,7 @@ def _adds_pods(change: Change) -> bool:
     return change.action is Action.GREW and not change.enlarges_pods
 
 
-def undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
+def _undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
     """Return the untested remedy that undoes all of `changes`."""
     by_object = changes_by_object(changes)
     today = current_manifests(case, by_object)
@@ -101,13 +142,10 @@ def undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
     return replace(remedy, condition=f"{these} not meant to last", node_users=users)
 
 
-def with_undo_remedy(findings: Sequence[Finding], undo: Remedy) -> list[Finding]:
+def _with_undo_remedy(findings: Sequence[Finding], undo: Remedy) -> list[Finding]:
     """Add `undo` to the main finding, unless another remedy does the same to the changed objects."""
     if undo.kind in _KINDS_WITH_EXACT_UNDOING and (undo.proved or undo.then_waits):
-        findings = [
-            replace(finding, remedies=tuple(each for each in finding.remedies if each.kind is not undo.kind))
-            for finding in findings
-        ]
+        findings = _without_remedies(findings, undo.kind)
 
     def is_equivalent(other: Remedy) -> bool:
         if undo.kind.includes(*_OTHER_WAYS) or other.kind.includes(*_OTHER_WAYS):
@@ -202,6 +240,11 @@ def _step_that_undoes(of_field: Sequence[Change]) -> _NodeStep:
     old, new = of_field[-1].fields[0].before, of_field[0].fields[0].after
     path = of_field[0].fields[0].path
     match path:
+        case ("metadata", "labels", str(key)) if is_new_fact(of_field[0]):
+            report = f"no {key}" if old is None else f"{key}={old}"
+            return _NodeStep(
+                Fix.RESTORE_NODE, "restore the software or hardware with which", f" reported {report}"
+            )
         case ("metadata", "labels", str(key)) if old is None:
             return _NodeStep(Fix.LABEL_NODES, f"remove the label {key} from", label=f"{key}-")
         case ("metadata", "labels", str(key)):
