@@ -127,6 +127,8 @@ class ReadRedactor(Redactor):
             {**declared.kept, SUMMARY: FieldContent.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}},
         )
         redacted["metadata"] = {**self._redact_fields(manifest["metadata"]), "name": key.split("/", 1)[-1]}
+        if prefix := manifest["metadata"].get("generateName"):
+            redacted["metadata"]["generateName"] = self.name(prefix)
         if "kind" in manifest:
             version = self._api_version_if_well_known(manifest.get("apiVersion")) or declared.kind.api_version
             redacted |= {"apiVersion": version, "kind": declared.kind.name}

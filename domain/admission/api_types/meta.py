@@ -92,8 +92,12 @@ def generated_prefix(name: str) -> str | None:
     """
     prefix = name[:-_SUFFIX_LENGTH]
     is_prefix = prefix.endswith(("-", ".")) or len(prefix) == MAX_GENERATED_PREFIX
-    is_random = set(name[-_SUFFIX_LENGTH:]) <= set(_SUFFIX_ALPHABET)
-    return prefix if is_prefix and is_random else None
+    return prefix if is_prefix and is_generated_suffix(name[-_SUFFIX_LENGTH:]) else None
+
+
+def is_generated_suffix(suffix: str) -> bool:
+    """Whether an API server can make this suffix. Source: `alphanums` in k8s.io/apimachinery, util/rand."""
+    return len(suffix) == _SUFFIX_LENGTH and set(suffix) <= set(_SUFFIX_ALPHABET)
 
 
 def meta_faults(

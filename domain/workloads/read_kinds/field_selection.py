@@ -33,6 +33,7 @@ class _ReadMetadata(Trimmed, kw_only=True):
     annotations: dict[str, str] | None = None
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
+    generate_name: str | None = None
     generation: int | None = None
     labels: dict[str, str] | None = None
     name: str

@@ -1,14 +1,15 @@
 """How a job differs from its last run that started, and how to give it the old values on a copy.
 
 A run is a version of a job of the same name, a Job of the same CronJob, or the Pods of a PodGroup of the same
-name. The old values are tried by submitting the job again, as its user would.
+name. Generated names are the same if their prefixes are. The old values are tried by submitting the job
+again, as its user would.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec import structs
 
@@ -30,28 +31,29 @@ from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.log.events import Event
 from ganger.domain.state.gating import parse_gang_minimum
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
+from ganger.domain.workloads.jobs.reader import JobFacts, JobPart, JobReader
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.history.recent_versions import WEEK_US
 from ganger.store.log import MAX_POSITION
 from ganger.why.blame.past_runs import (
     MAX_EVENTS,
     JobVersion,
     PastPods,
+    RunStart,
     facts_if_valid,
     gang_minimums,
     has_started,
     read_job_versions,
     recent_events,
+    start_with_all_pods,
 )
+from ganger.why.blame.series import MAX_RUNS, names_of_runs
 from ganger.why.blame.written_fields import is_gang_minimum, written_differences
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_edits import has_owner
 from ganger.why.outlook.prospect import findings_left_for_job_alone, prospect_of
-
-MAX_RUNS: Final = 50
-"""The most runs of which ganger finds out whether they started."""
 
 _EVENTS_PER_POD: Final = 20
 _CRON_JOB: Final = CronJobReader.declared
@@ -65,13 +67,21 @@ def changes_since_last_run(case: Case) -> list[Change]:
     changes = list(_changes_of_job(case))
     if changes and _is_helped_by_resubmission_alone(case):
         changes = [each for each in changes if is_gang_minimum(each.fields[0])]
-    for group in case.job.groups:
-        if group.kind == POD_GROUP.name and not (case.job.parts and _follows_job(case, group)):
-            changes += _changes_of_gang(case, group)
-    if case.ref.kind == POD.name:
-        last = PastPods(case, recent_events(case, case.ref.subject)).of_last_run(1)
-        changes += _changes_of_bare_pods(case, last)
+    for record in _records_of_user(case):
+        earlier = (run for run in _last_runs_of(case, record) if not run.is_later_than(record))
+        if (last := next(earlier, None)) is not None:
+            changes += _changes_of_record(case, record, last)
     return sorted(changes, key=lambda change: change.position)
+
+
+def start_of_last_equal_run(case: Case) -> RunStart | None:
+    """Return the last start of a run that its user wrote as this one; None if there was none."""
+    case = _case_of_whole_job(case)
+    starts = [_last_equal_start_of_job(case)] if case.job.parts else []
+    for record in _records_of_user(case):
+        equal = (run for run in _last_runs_of(case, record) if _is_equal_run(case, record, run))
+        starts.append(next((run.start for run in equal), None))
+    return None if None in starts else min(filter(None, starts), default=None)
 
 
 def _case_of_whole_job(case: Case) -> Case:
@@ -118,23 +128,59 @@ def _changes_of_job(case: Case) -> Iterator[Change]:
         return
     kind = run.reader.declared.name
     cron_job = _cron_job_of(run)
-    versions = read_job_versions(case, cron_job or run.ref, run.reader)
+    versions = list(case.cached(_versions_of_runs))
     while versions and versions[-1].uid != run.uid:
         versions.pop()
     versions = versions[-MAX_RUNS:]
     if not any(written_differences(kind, each.manifest, versions[-1].manifest) for each in versions[:-1]):
         return
+    if cron_job is None and _has_equal_sibling_started(case, run.reader, versions):
+        return
     last = next((each for each in reversed(versions) if has_started(case, run.reader, each)), None)
     if last is None:
         return
+    own = [each for each in versions if cron_job or each.ref == versions[-1].ref]
     templates = [] if cron_job is None else read_job_versions(case, cron_job, READER_OF[_CRON_JOB.name])
     for fields in written_differences(kind, last.manifest, versions[-1].manifest):
         of_template = tuple(structs.replace(each, path=(*_JOB_TEMPLATE, *each.path)) for each in fields)
         if cron_job is not None and (edit := _event_that_set(of_template[0], templates)) is not None:
             yield _change_at(edit, _CRON_JOB.name, cron_job, of_template, last.ref)
         else:
-            edit = _event_that_set(fields[0], versions) or versions[-1].event
+            edit = _event_that_set(fields[0], own) or own[0].event
             yield _change_at(edit, kind, run.ref, fields, last.ref)
+
+
+def _versions_of_runs(case: Case) -> Sequence[JobVersion]:
+    """Return the versions of the job and of its other runs, the oldest first."""
+    run = _present_run(case)
+    if run is None or run.reader is None:
+        return []
+    cron_job = _cron_job_of(run)
+    owners = [cron_job] if cron_job else names_of_runs(case, run.ref, run.manifest)
+    versions = (version for owner in owners for version in read_job_versions(case, owner, run.reader))
+    return sorted(versions, key=lambda version: version.event.position)
+
+
+def _has_equal_sibling_started(case: Case, reader: JobReader, versions: Sequence[JobVersion]) -> bool:
+    """Whether the last of `versions` ran this week under another name. Unlike jobs can share a prefix."""
+    *earlier, present = versions
+    siblings = (each for each in earlier if each.ref != present.ref and each.event.at > case.now - WEEK_US)
+    kind = reader.declared.name
+    equal = (each for each in siblings if not written_differences(kind, each.manifest, present.manifest))
+    return any(has_started(case, reader, each) for each in equal)
+
+
+def _last_equal_start_of_job(case: Case) -> RunStart | None:
+    run = _present_run(case)
+    if run is None or run.reader is None:
+        return None
+    newest_first = case.cached(_versions_of_runs)[::-1]
+    present = next((each.manifest for each in newest_first if each.uid == run.uid), run.manifest or {})
+    kind = run.reader.declared.name
+    equal = (
+        each for each in newest_first[:MAX_RUNS] if not written_differences(kind, each.manifest, present)
+    )
+    return next(filter(None, (start_with_all_pods(case, run.reader, each) for each in equal)), None)
 
 
 def _present_run(case: Case) -> JobPart | None:
@@ -166,52 +212,98 @@ def _event_that_set(field: FieldChange, versions: Sequence[JobVersion]) -> Event
 # PodGroups and Pods that a user has created
 
 
-def _changes_of_gang(case: Case, group: Group) -> Iterator[Change]:
-    events = recent_events(case, group.subject, MAX_EVENTS + _EVENTS_PER_POD * len(case.job.pods))
-    pods = PastPods(case, events)
-    end = MAX_POSITION
-    for position, _, minimum in list(gang_minimums(events))[::-1][:MAX_RUNS]:
-        last = pods.of_last_run(minimum, after=position, before=end)
-        if last:
-            break
-        end = position
-    else:
-        return
-    if not case.job.parts:
+class _PlainRun(NamedTuple):
+    """A run of a PodGroup or of a single Pod, whose manifest is at `position`."""
+
+    ref: Ref
+    position: int
+    pods: Sequence[PodLife]
+    start: RunStart
+
+    def is_later_than(self, record: Pod | Group) -> bool:
+        return self.ref.subject != record.subject and self.position > record.arrival
+
+
+def _records_of_user(case: Case) -> Iterator[Pod | Group]:
+    for group in case.job.groups:
+        if group.kind == POD_GROUP.name and not (case.job.parts and _follows_job(case, group)):
+            yield group
+    if case.ref.kind == POD.name:
+        yield case.state.pods[case.ref.key]
+
+
+def _last_runs_of(case: Case, record: Pod | Group) -> Iterator[_PlainRun]:
+    """Yield the last run that started under each of the names of a Pod or group, the newest first."""
+    for ref in names_of_runs(case, Ref.parse(record.subject), case.cluster.manifest_at(record.manifest)):
+        events = recent_events(case, ref.subject, MAX_EVENTS + _EVENTS_PER_POD * len(case.job.pods))
+        pods = PastPods(case, events)
+        if isinstance(record, Pod):
+            if (last := pods.of_last_run(1)) and not last[0].owner:
+                yield _PlainRun(ref, last[0].position, last, pods.start_of(last))
+            continue
+        end = MAX_POSITION
+        for position, _, minimum in list(gang_minimums(events))[::-1][:MAX_RUNS]:
+            if last := pods.of_last_run(minimum, after=position, before=end):
+                yield _PlainRun(ref, position, last, pods.start_of(last))
+                break
+            end = position
+
+
+def _is_equal_run(case: Case, record: Pod | Group, run: _PlainRun) -> bool:
+    if len(run.pods) < (case.job.needed or 0) or _is_still_on_nodes(case, run):
+        return False
+    return not any(_changes_of_record(case, record, run))
+
+
+def _is_still_on_nodes(case: Case, run: _PlainRun) -> bool:
+    running = {pod.arrival for pod in case.job.bound}
+    return any(each.position in running for each in run.pods)
+
+
+def _changes_of_record(case: Case, record: Pod | Group, last: _PlainRun) -> Iterator[Change]:
+    if isinstance(record, Pod) or not case.job.parts:
         yield from _changes_of_bare_pods(case, last)
-    if position >= group.arrival:
+    if isinstance(record, Group):
+        yield from _changes_of_gang(case, record, last)
+
+
+def _changes_of_gang(case: Case, group: Group, last: _PlainRun) -> Iterator[Change]:
+    position = last.position
+    if position >= group.arrival and last.ref.subject == group.subject:
         return  # an edit of a group is among the changes of the cluster
     ref = Ref.parse(group.subject)
     manifests = case.manifests_at([position, group.arrival, group.manifest])
     for fields in written_differences(group.kind, manifests[position], manifests[group.arrival]):
         lasts = value_at(manifests[group.manifest], fields[0].path) == fields[0].after
         if lasts and (fields[0].path == _MIN_COUNT or not group.foreign):
-            yield _change_at(case.cluster.event(group.arrival), group.kind, ref, fields, ref)
+            yield _change_at(case.cluster.event(group.arrival), group.kind, ref, fields, last.ref)
 
 
-def _changes_of_bare_pods(case: Case, last: Sequence[PodLife]) -> Iterator[Change]:
+def _changes_of_bare_pods(case: Case, last: _PlainRun) -> Iterator[Change]:
     """Compare each waiting Pod with the earlier Pod of its name, or else with the most similar Pod."""
-    running = {pod.arrival for pod in case.job.bound}
-    if not last or any(each.position in running for each in last):
+    if _is_still_on_nodes(case, last):
         return
     waiting = sorted(case.job.pending, key=lambda pod: pod.arrival)
-    manifests = case.manifests_at([*(each.position for each in last), *(pod.manifest for pod in waiting)])
-    earlier = {each.key: _spec_without_node(manifests[each.position]) for each in last}
+    manifests = case.manifests_at(
+        [*(each.position for each in last.pods), *(pod.manifest for pod in waiting)]
+    )
+    ignored = ("nodeName",) if last.ref.kind == POD.name else ("nodeName", "schedulingGroup")
+    earlier = {each.key: _spec_without(ignored, manifests[each.position]) for each in last.pods}
     distinct = list({repr(each): each for each in earlier.values()}.values())
     found: dict[str, tuple[tuple[FieldChange, ...], list[Pod]]] = {}
     for pod in waiting:
-        present = _spec_without_node(manifests[pod.manifest])
+        present = _spec_without(ignored, manifests[pod.manifest])
         candidates = [earlier[pod.key]] if pod.key in earlier else distinct[:MAX_RUNS]
         for fields in min((written_differences(POD.name, each, present) for each in candidates), key=len):
             _, pods = found.setdefault(repr(fields), (fields, []))
             pods.append(pod)
     for fields, pods in found.values():
-        change = _change_at(case.cluster.event(pods[0].manifest), POD.name, case.ref, fields, case.ref)
+        change = _change_at(case.cluster.event(pods[0].manifest), POD.name, case.ref, fields, last.ref)
         yield structs.replace(change, bare_pods=tuple(pod.key for pod in pods))
 
 
-def _spec_without_node(pod: Mapping[str, Any]) -> Manifest:
-    return {"spec": {name: value for name, value in pod["spec"].items() if name != "nodeName"}}
+def _spec_without(ignored: Sequence[str], pod: Mapping[str, Any]) -> Manifest:
+    return {"spec": {name: value for name, value in pod["spec"].items() if name not in ignored}}
 
 
 # Undoing

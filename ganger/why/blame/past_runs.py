@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec.json import decode
 from msgspec.structs import replace
@@ -41,6 +41,13 @@ class JobVersion:
     latest: Mapping[str, Any]
     pods_since: int
     end: int = MAX_POSITION
+
+
+class RunStart(NamedTuple):
+    """The positions at which the first Pod of a run was created, and at which the first got its node."""
+
+    first_creation: int
+    first_binding: int
 
 
 def read_job_versions(case: Case, owner: Ref, reader: JobReader) -> list[JobVersion]:
@@ -104,9 +111,7 @@ def has_started(case: Case, reader: JobReader, version: JobVersion) -> bool:
         return False
     if last.succeeded is not None:
         return True
-    key = _events_of_pods_and_groups, version.ref
-    events = case.cached(lambda _: _events_of_pods_and_groups(case, version.ref), key)
-    events = [each for each in events if version.pods_since < each.position < version.end]
+    events = _events_of_version(case, version)
     needed = facts.minimum or sum(role.number for role in facts.roles)
     gangs = {group: minimum for _, group, minimum in gang_minimums(events) if minimum > 1}
     if gangs:
@@ -114,6 +119,22 @@ def has_started(case: Case, reader: JobReader, version: JobVersion) -> bool:
     elif facts.pods_need_each_other is None:
         needed = min(needed, 1)
     return bool(needed and PastPods(case, events, created_after=version.pods_since).of_last_run(needed))
+
+
+def start_with_all_pods(case: Case, reader: JobReader, version: JobVersion) -> RunStart | None:
+    """Return the last start at which this version had its minimum, or else all its Pods, on nodes."""
+    facts = facts_if_valid(reader, version.manifest)
+    if facts is None or not (needed := facts.minimum or sum(role.number for role in facts.roles)):
+        return None
+    pods = PastPods(case, _events_of_version(case, version), created_after=version.pods_since)
+    lives = pods.of_last_run(needed)
+    return pods.start_of(lives) if lives else None
+
+
+def _events_of_version(case: Case, version: JobVersion) -> list[ev.Event]:
+    key = _events_of_pods_and_groups, version.ref
+    events = case.cached(lambda _: _events_of_pods_and_groups(case, version.ref), key)
+    return [each for each in events if version.pods_since < each.position < version.end]
 
 
 def _events_of_pods_and_groups(case: Case, job: Ref) -> list[ev.Event]:
@@ -154,6 +175,9 @@ class PastPods:
             for life in followed.lives
             if life.bound is not None and life.position > created_after
         ]
+
+    def start_of(self, run: Sequence[PodLife]) -> RunStart:
+        return RunStart(min(life.position for life in run), min(self._bindings[life.uid] for life in run))
 
     def of_last_run(self, needed: int, after: int = 0, before: int = MAX_POSITION) -> list[PodLife]:
         """Return the Pods on nodes at the last binding with which the job had its `needed` Pods on nodes.
