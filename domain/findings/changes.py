@@ -65,6 +65,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """The label by which a node was like other nodes before the change, as `key=value`."""
     taken_back: int | None = None
     """For a change in an operation: the time at which it was taken back."""
+    successor_taints: tuple[str, ...] = ()
+    """For a deleted node that is blamed: the taints that keep the job off the node which replaced it."""
     last_run: Ref | None = None
     """The run from which a job differs."""
     bare_pods: tuple[str, ...] = ()

@@ -68,7 +68,17 @@ def _summary_for_job(operation: Operation, blamed: Sequence[Change], audience: A
     words = describe_operation(operation, names_job=False)
     if unnamed := _among(blamed, unnamed_changes(operation)):
         words = (*words, "; in particular, ", *describe_change(unnamed[0]))
-    return audience.render(words)
+    return audience.render(words) + _replacements_clause(operation, blamed)
+
+
+def _replacements_clause(operation: Operation, blamed: Sequence[Change]) -> str:
+    """Say why the job cannot use the nodes that joined in place of deleted nodes; "" if none did."""
+    taints = sorted({taint for change in blamed for taint in change.successor_taints})
+    if not taints:
+        return ""
+    nodes = len({change.ref for change in operation.changes})
+    subject = by_count(nodes, "its replacement has", "their replacements have")
+    return f"; {subject} the {by_count(len(taints), 'taint', 'taints')} {first_few(taints)}"
 
 
 def _render_visible_changes(

@@ -6,7 +6,7 @@ if its Pods get larger.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.describing.field_changes import changed_fields
@@ -46,12 +46,6 @@ class _Growth(NamedTuple):
             return self
         lost = max(self.lost, self.after - max(wanted, self.before))
         return self._replace(lost=lost, taken_back=at if wanted <= self.before else None)
-
-
-def grown_services(case: Case, stop: Callable[[], None]) -> list[Change]:
-    """Return each growth whose Pods are still on nodes, the oldest first. `stop` raises to end the search."""
-    week = RecentVersions(case.cluster.log, case.state, case.now, stop)
-    return [change for change in growths_of_services(case, week) if change.pods]
 
 
 def growths_of_services(case: Case, week: RecentVersions, *, of_all: bool = False) -> list[Change]:

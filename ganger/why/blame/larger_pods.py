@@ -137,7 +137,7 @@ def _changes_of_role(
             causes = (edit.moment for edit in reversed(edits) if _explains(edit, resource, old, new))
             moment = next(causes, of_pod)
             end = next((each.moment.at for each in sizes[index:] if each.amount <= old.amount), None)
-            larger = (pod.key for pod in bound if _request_of(pod, resource) > old.amount)
+            larger = (pod.key for pod in bound if request_of(pod, resource) > old.amount)
             before = to_quantity(resource, old.amount)
             yield Change(
                 action=Action.GREW,
@@ -152,7 +152,7 @@ def _changes_of_role(
             )
 
 
-def _request_of(pod: Pod, resource: str) -> int:
+def request_of(pod: Pod, resource: str) -> int:
     return int(dict(pod.spec.shape.requests).get(resource, 0))
 
 

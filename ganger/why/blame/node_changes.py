@@ -4,10 +4,10 @@ A trial shows only the total: in it, a node that joined makes up for one that le
 worth of a label. So each change is first judged by what its own node offers the job.
 """
 
-from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -15,10 +15,17 @@ from ganger.domain.findings.changes import Action, Change
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.resources import PODS, to_quantity
-from ganger.domain.kube.taints import AUTOSCALER_TAINTS, PREFER_NO_SCHEDULE, is_taint_tolerated
+from ganger.domain.kube.taints import (
+    AUTOSCALER_TAINTS,
+    PREFER_NO_SCHEDULE,
+    Taint,
+    format_taint,
+    is_taint_tolerated,
+)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.node_selection import nodes_matching_any_term
+from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.stored_manifests import parse_time_or
@@ -52,27 +59,33 @@ class _JobNeeds:
 
     def merits_of(self, node: NodeFacts) -> Counter[Hashable]:
         """Return a number for each need, which is higher the better `node` meets that need."""
-        merits = self._merits_of_its_kind(node)
-        merits["cordon"] = -node.unschedulable
-        for shape in self._pod_counts:
-            for taint in node.taints:
-                if taint.effect != PREFER_NO_SCHEDULE and not is_taint_tolerated(taint, shape.tolerations):
-                    merits[taint] -= 1
+        merits = self.merits_of_its_kind(node, {})
+        merits.subtract(self.barriers_of(node))
         return merits
 
-    def kind_of(self, node: NodeFacts) -> Hashable:
-        """Return a key that is equal for nodes which can replace each other for this job."""
-        domains = tuple(node.labels.get(key) for key in self._topology_keys)
-        return frozenset(self._merits_of_its_kind(node).items()), domains
+    def domains_of(self, node: NodeFacts) -> Hashable:
+        return tuple(node.labels.get(key) for key in self._topology_keys)
 
-    def _merits_of_its_kind(self, node: NodeFacts) -> Counter[Hashable]:
+    def barriers_of(self, node: NodeFacts) -> frozenset[Taint]:
+        """Return the taints that keep a Pod of the job off `node`, with that of a cordon."""
+        taints = (*node.taints, CORDON) if node.unschedulable else node.taints
+        return frozenset(
+            taint
+            for taint in taints
+            for shape in self._pod_counts
+            if taint.effect != PREFER_NO_SCHEDULE and not is_taint_tolerated(taint, shape.tolerations)
+        )
+
+    def merits_of_its_kind(self, node: NodeFacts, taken: Mapping[str, int]) -> Counter[Hashable]:
+        """Return the merits of a node's labels, and of its size without the `taken` amounts."""
         merits = Counter[Hashable](key for key in self._topology_keys if key in node.labels)
         for shape, count in self._pod_counts.items():
             merits.update(label for label in shape.node_selector if label in node.labels.items())
             if shape.required is not None:
                 merits[shape] = int(nodes_matching_any_term(NodeColumns((node,)), shape.required)[0])
             for resource, request in ((PODS, 1), *shape.requests):
-                fitting = int(node.allocatable.get(resource, 0)) // max(int(request), 1)
+                free = max(int(node.allocatable.get(resource, 0)) - taken.get(resource, 0), 0)
+                fitting = free // max(int(request), 1)
                 merits[shape, resource] = min(fitting, count)
         return merits
 
@@ -82,14 +95,16 @@ def node_changes_worth_undoing(case: Case, changes: Sequence[Change]) -> list[Ch
     needs = _JobNeeds(case)
     by_node = changes_by_object(changes)
     today = current_manifests(case, by_node)
-    replaced = _replaced_nodes(needs, changes)
+    replacements = _replacements(case, needs, changes)
+    replaced = {name for name, barriers in replacements.items() if not barriers}
     kept: list[Change] = []
     for (kind, name), of_node in by_node.items():
         manifest = today[kind, name] or of_node[0].manifest
         if manifest is None or name in replaced or _is_removed_by_autoscaler(case, node_facts(manifest)):
             continue
         if of_node[0].action is Action.DELETED:
-            kept.append(of_node[0])
+            taints = sorted(map(format_taint, replacements.get(name, ())))
+            kept.append(replace(of_node[0], successor_taints=tuple(taints)))
         kept += _updates_that_did_not_help(needs, manifest, of_node)
     return kept
 
@@ -115,24 +130,65 @@ def _is_removed_by_autoscaler(case: Case, node: NodeFacts) -> bool:
     return is_of_pool and node.name not in case.state.node_records
 
 
-def _replaced_nodes(needs: _JobNeeds, changes: Sequence[Change]) -> set[str]:
-    """Return the deleted nodes for which a like node has joined, later or shortly before."""
-    deletions = {change.ref.name: change for change in changes if change.action is Action.DELETED}
+class _KindOfNewcomer(NamedTuple):
+    """What nodes that joined offer a job. They have had `barriers` since they joined."""
+
+    domains: Hashable
+    merits: frozenset[tuple[Hashable, int]]
+    daemon_requests: frozenset[tuple[str, int]]
+    barriers: frozenset[Taint]
+
+    def is_as_good_as(self, node: NodeFacts, needs: _JobNeeds) -> bool:
+        if self.domains != needs.domains_of(node):
+            return False
+        return Counter(dict(self.merits)) >= needs.merits_of_its_kind(node, dict(self.daemon_requests))
+
+
+def _replacements(case: Case, needs: _JobNeeds, changes: Sequence[Change]) -> dict[str, frozenset[Taint]]:
+    """Map each deleted node for which a like node has joined to the new taints that keep the job off that."""
+    deletions = [change for change in changes if change.action is Action.DELETED]
     if not deletions:
-        return set()
-    newcomers: dict[Hashable, list[Change]] = {}
+        return {}
+    updates = changes_by_object(change for change in changes if change.action is Action.UPDATED)
+
+    def constant_barriers(change: Change) -> frozenset[Taint]:
+        first = manifest_without(change.manifest, updates.get((change.kind, change.ref.key), ()))
+        return needs.barriers_of(node_facts(first or {})) & needs.barriers_of(
+            node_facts(change.manifest or {})
+        )
+
+    def worth(change: Change) -> tuple[int, int]:
+        merits = +needs.merits_of_its_kind(node_facts(change.manifest or {}), {})
+        return len(merits) - len(constant_barriers(change)), merits.total()
+
+    taken = case.cached(_daemon_requests_by_node)
+    newcomers = defaultdict(list)
     for change in changes:
         if change.action is Action.CREATED:
-            kind = needs.kind_of(node_facts(change.manifest or {}))
-            newcomers.setdefault(kind, []).append(change)
-    replaced = set()
-    for name, deletion in deletions.items():
-        alike = newcomers.get(needs.kind_of(node_facts(deletion.manifest or {})), [])
-        successor = next((each for each in alike if _may_replace(each, deletion)), None)
-        if successor is not None:
-            alike.remove(successor)
-            replaced.add(name)
-    return replaced
+            node = node_facts(change.manifest or {})
+            merits = frozenset(needs.merits_of_its_kind(node, taken[node.name]).items())
+            requests = frozenset(taken[node.name].items())
+            kind = _KindOfNewcomer(needs.domains_of(node), merits, requests, constant_barriers(change))
+            newcomers[kind].append(change)
+    replacements = {}
+    # The best nodes come first, so that a node which the job cannot use does not take their successors.
+    for deletion in sorted(deletions, key=worth, reverse=True):
+        node = node_facts(deletion.manifest or {})
+        old_barriers = constant_barriers(deletion)
+        for kind in sorted(newcomers, key=lambda each: len(each.barriers)):
+            successor = next((each for each in newcomers[kind] if _may_replace(each, deletion)), None)
+            if successor is not None and kind.is_as_good_as(node, needs):
+                newcomers[kind].remove(successor)
+                replacements[node.name] = kind.barriers - old_barriers
+                break
+    return replacements
+
+
+def _daemon_requests_by_node(case: Case) -> dict[str | None, Counter[str]]:
+    taken: dict[str | None, Counter[str]] = defaultdict(Counter)
+    for pod in case.daemon_pods:
+        taken[pod.node].update(requests_of(pod.spec.shape))
+    return taken
 
 
 def _may_replace(newcomer: Change, deletion: Change) -> bool:
@@ -155,10 +211,7 @@ def with_room_for_daemon_sets(case: Case, change: Change) -> Change:
         return change
     others = map(case.state.nodes.facts, case.state.node_records)
     model = max(others, key=lambda other: len(other.labels.items() & node.labels.items()), default=node)
-    taken = Counter[str]()
-    for pod in daemons:
-        if pod.node == model.name:
-            taken.update(requests_of(pod.spec.shape))
+    taken = case.cached(_daemon_requests_by_node)[model.name]
     for name in taken.keys() & node.allocatable.keys():
         left = max(int(node.allocatable[name]) - taken[name], 0)
         manifest["status"]["allocatable"][name] = to_quantity(name, left)

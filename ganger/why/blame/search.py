@@ -12,6 +12,7 @@ from ganger.domain.describing.recoveries import without_dips
 from ganger.domain.findings.changes import Action, Blame, Change
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.why.blame.harmless_changes import has_started_despite
 from ganger.why.blame.last_run import changes_since_last_run
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
 from ganger.why.blame.operations import lasting_changes, operations_of
@@ -56,7 +57,7 @@ def blame_of(
             blamed = _BlameSearch(later, findings, changes, budget).run()
     except BudgetExhausted:
         return Blame(limits=(CUT_SHORT,))
-    if not blamed:
+    if not blamed or has_started_despite(case, blamed):
         return Blame(limits=logged.limits)
     blamed = without_dips(blamed)
     return Blame(blamed, operations=operations_of(real, blamed))
@@ -84,9 +85,10 @@ class _BlameSearch:
     ) -> None:
         self._findings, self._budget = findings, budget
         self._changes = sorted(changes, key=lambda change: -change.position)
-        self._candidates = _indexes_worth_undoing(later, self._changes)
-        for index in self._candidates:
-            self._changes[index] = with_room_for_daemon_sets(later, self._changes[index])
+        candidates = _changes_worth_undoing(later, self._changes)
+        self._candidates = list(candidates)
+        for index, change in candidates.items():
+            self._changes[index] = with_room_for_daemon_sets(later, change)
         self._overwritten_by = _overwriting_changes(self._changes)
         self._copies = UndoneCopies(later, changes)
         self._outcomes: dict[frozenset[int], _Outcome | None] = {}
@@ -170,12 +172,17 @@ class _BlameSearch:
         return self._outcomes[indexes]
 
 
-def _indexes_worth_undoing(later: Case, newest_first: Sequence[Change]) -> list[int]:
+def _changes_worth_undoing(later: Case, newest_first: Sequence[Change]) -> dict[int, Change]:
+    """Return the candidates by their indexes. The job could not start without its namespace."""
     of_nodes = [change for change in reversed(newest_first) if change.kind == "Node"]
-    chosen = set(map(id, node_changes_worth_undoing(later, of_nodes)))
-    return [
-        index for index, change in enumerate(newest_first) if change.kind != "Node" or id(change) in chosen
-    ]
+    chosen = {change.identity: change for change in node_changes_worth_undoing(later, of_nodes)}
+    candidates = {}
+    for index, change in enumerate(newest_first):
+        if change.identity in chosen:
+            candidates[index] = chosen[change.identity]
+        elif change.kind != "Node" and (change.kind, change.action) != ("Namespace", Action.CREATED):
+            candidates[index] = change
+    return candidates
 
 
 def _halves(batch: Sequence[int]) -> tuple[Sequence[int], Sequence[int]]:

@@ -2,9 +2,11 @@
 
 from itertools import product
 
+import msgspec
 import pytest
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.testing.manifests import GPU
 from ganger.why.blame import search
 from ganger.why.question import search_budget, why_job
@@ -60,19 +62,19 @@ POOL = [node("n0"), node("n1"), node("n2")]
 def ask(tmp_path):
     """Return the answer for a job that is submitted after some versions of objects were watched."""
 
-    def answer_after(*versions, pods=3, cpu=4, made=0):
+    def answer_after(*versions, pods=3, cpu=4, made=0, then=(), sees=lambda _: True, **placement):
         amounts = {GPU: "8", "cpu": str(cpu)}
-        spec = spec_of(amounts, amounts, nodeSelector={"pool": "train", "gpu.product": "h100"})
+        spec = spec_of(amounts, amounts, nodeSelector={"pool": "train", "gpu.product": "h100"}) | placement
         size = {"parallelism": pods, "completions": pods, "completionMode": "Indexed"}
         job = created(new_job("Job", template={"spec": spec}, **size), EVENING)
         bystander = created(thing("Pod", "done", spec=spec_of({}, {}), status={"phase": "Succeeded"}))
         pending = (
             thing("Pod", f"train-{index}", spec=spec, status={"phase": "Pending"}) for index in range(made)
         )
-        objects = (bystander, *versions, job, *(created(owned(pod, job), EVENING) for pod in pending))
+        objects = (bystander, *versions, job, *(created(owned(pod, job), EVENING) for pod in pending), *then)
         watched = (each if "object" in each else {"type": "MODIFIED", "object": each} for each in objects)
         with observed(tmp_path, watched) as cluster:
-            return why_job(cluster, Ref("Job", "team", "train"), budget=search_budget(None))
+            return why_job(cluster, Ref("Job", "team", "train"), budget=search_budget(None), sees=sees)
 
     return answer_after
 
@@ -207,3 +209,95 @@ def test_daemon_set_goes_back_to_its_last_size_that_leaves_room(ask, cpus):
         assert first.change.startswith(f"set DaemonSet agent back to {fitting[-1]} cpu per Pod")
         assert first.proved
         assert not first.commands
+
+
+@pytest.mark.slow
+def test_tenant_learns_neither_name_nor_size_of_larger_pods(ask):
+    versions = list(rollouts("1111m", "7777m"))
+    for each in versions:
+        each.get("object", each)["metadata"]["namespace"] = "secret"
+    answer = ask(*POOL, *versions, cpu=90, made=3, sees=lambda subject: "secret" not in subject)
+    assert blamed(answer) == ["a DaemonSet in another namespace got larger Pods"]
+    text = msgspec.json.encode(answer).decode()
+    assert [word for word in ("secret", "agent", "1111") if word in text] == []
+
+
+def with_amount(manifest, resource, amount):
+    manifest["status"]["allocatable"][resource] = amount
+    return manifest
+
+
+@pytest.mark.slow
+def test_node_that_joined_with_a_taint_is_no_replacement(ask):
+    answer = ask(*POOL, node("n3", NOON, taint="demo"), deleted(node("n2")))
+    assert blamed(answer) == ["node n2 was deleted"]
+    assert answer.changes[0].summary.endswith("; its replacement has the taint demo:NoSchedule")
+
+
+@pytest.mark.slow
+def test_replacement_that_was_tainted_later_is_blamed_itself(ask):
+    answer = ask(*POOL, node("n3", NOON), node("n3", NOON, taint="demo"), deleted(node("n2")))
+    assert blamed(answer) == ["node n3 got the taint demo:NoSchedule"]
+
+
+@pytest.mark.slow
+def test_larger_node_is_a_replacement(ask):
+    assert blamed(ask(*POOL, deleted(node("n2")), with_amount(node("n3", NOON), GPU, "16"), pods=5)) == []
+
+
+@pytest.mark.slow
+def test_node_that_is_too_small_beside_its_daemon_sets_is_no_replacement(ask):
+    smaller = with_amount(node("n3", NOON), "cpu", "91")
+    agent = running_pod("DaemonSet", "agent", "n3", {"cpu": "2"})
+    assert blamed(ask(*POOL, deleted(node("n2")), smaller, agent, cpu=90)) == ["node n2 was deleted"]
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize(
+    ("first", "is_blamed"),
+    [({}, True), ({POD_SECURITY: "baseline"}, True), ({POD_SECURITY: "restricted"}, False)],
+)
+def test_pod_security_level_is_blamed_although_an_event_reports_the_refusal(ask, first, is_blamed):
+    refusal = thing(
+        "Event",
+        "refusal",
+        type="Warning",
+        reason="FailedCreate",
+        message='Error creating: pods "train-0" is forbidden: violates PodSecurity "restricted:latest": x',
+        involvedObject={
+            "apiVersion": "batch/v1",
+            "kind": "Job",
+            "name": "train",
+            "namespace": "team",
+            "uid": "uid-Job-train",
+        },
+        lastTimestamp=EVENING,
+    )
+    versions = (created(namespace(**labels), NOON) for labels in (first, {POD_SECURITY: "restricted"}))
+    answer = ask(*POOL, *versions, then=[created(refusal, EVENING)])
+    assert answer.findings[0].said
+    assert [POD_SECURITY in text for text in blamed(answer)] == [True] * is_blamed
+
+
+DRIVER = "nvidia.com/cuda.driver.major"
+OLD_DRIVER_TERM = {"matchExpressions": [{"key": DRIVER, "operator": "In", "values": ["525", "535"]}]}
+BY_SELECTOR = {"nodeSelector": {DRIVER: "535"}}
+BY_AFFINITY = {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [OLD_DRIVER_TERM]}}}}
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize(
+    ("placement", "labels", "pods", "advice"),
+    [
+        pytest.param(BY_SELECTOR, {DRIVER: "550"}, 1, f"select {DRIVER}=550 instead of 535", id="selector"),
+        pytest.param(BY_AFFINITY, {DRIVER: "550"}, 1, f"select {DRIVER}=550 instead of 535", id="affinity"),
+        pytest.param(BY_SELECTOR, {}, 1, "restore the software", id="label lost"),
+        pytest.param(BY_SELECTOR, {DRIVER: "550"}, 2, "restore the software", id="half upgraded"),
+    ],
+)
+def test_label_that_reports_a_fact_is_not_set_back(ask, placement, labels, pods, advice):
+    old = (node(f"n{index}", **{DRIVER: "535"}) for index in range(pods))
+    answer = ask(*old, node("n0", **labels), pods=pods, made=pods, **placement)
+    assert answer.would_help[0].change.startswith(advice)
+    assert answer.would_help[0].proved
+    assert not any("labelNodes" in each.kind for each in answer.would_help)

@@ -2,17 +2,15 @@
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
 from ganger.history.recent_versions import RecentVersions
 from ganger.testing.manifests import node, pod
-from ganger.why.blame.grown_services import grown_services, growths_of_services
+from ganger.why.blame.grown_services import growths_of_services
 from ganger.why.case.case import NO_JOB, Case
 from support.running.changing_cluster import DAY_US, ChangingCluster
 
 
 def growths(record):
-    case = Case(record.cluster, record.cluster.state, record.clock.now(), Ref("Pod", "default", "asked"))
-    changes = grown_services(case, lambda: None)
+    changes = [each for each in all_growths(record, of_all=False) if each.pods]
     return [
         (each.position, each.pods_before, [key.rpartition("-")[2] for key in each.pods]) for each in changes
     ]
@@ -128,10 +126,10 @@ def enlargements(record):
     ]
 
 
-def all_growths(record):
+def all_growths(record, *, of_all=True):
     case = Case(record.cluster, record.cluster.state, record.clock.now(), NO_JOB)
     week = RecentVersions(case.cluster.log, case.state, case.now, lambda: None)
-    return growths_of_services(case, week, of_all=True)
+    return growths_of_services(case, week, of_all=of_all)
 
 
 def sized(manifest, cpu):

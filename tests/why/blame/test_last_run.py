@@ -1,6 +1,7 @@
 """A job is compared with its last run that started, and gets the old values on a copy."""
 
 import json
+import re
 from contextlib import contextmanager
 from copy import deepcopy
 
@@ -8,16 +9,19 @@ import pytest
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.workloads.user_job_kinds import parse_job_kinds
 from ganger.testing.manifests import GPU
 from ganger.why.blame.last_run import changes_since_last_run, undo_job_changes
+from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
 from ganger.why.outlook.prospect import findings_left
 from ganger.why.question import search_budget, why_job
+from support.commands.cli_world import Ganger
 from support.objects.job_objects import condition, owned
 from support.objects.sample_jobs import SAMPLES, batch_job, cron_job, own_kind, service
-from support.questions.creating import spec_of, thing
+from support.questions.creating import CREATED, spec_of, thing
 from support.running.observed import added, observed, recorded
 
 OWN_KINDS = parse_job_kinds([(own_kind(2, 8).written[0], "kinds.yaml")])
@@ -244,3 +248,85 @@ def test_job_in_kueue_is_admitted_with_its_old_size(tmp_path):
     watched = [*added(old), *modified(admitted), *deleted(admitted), *watched]
     with case_after(tmp_path, watched, "Job/{namespace}/{name}".format(**job["metadata"])) as case:
         assert [each.fields[0].path for each in changes_that_help(case)] == [("spec", "parallelism")]
+
+
+def named(objects, name, prefix=None):
+    objects = json.loads(json.dumps(objects).replace("train", name).replace(f'"app": "{name}"', '"app": "a"'))
+    if prefix:
+        objects[0]["metadata"]["generateName"] = prefix
+    return objects
+
+
+RUNS = {
+    "Job": lambda gpus: as_ranks(batch_job(3, gpus)),
+    "PodGroup": lambda gpus: plain_gang(3, str(gpus)),
+    "Pod": lambda gpus: [thing("Pod", "train", spec=spec_of({GPU: str(gpus)}, {GPU: str(gpus)}))],
+}
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("kind", RUNS)
+def test_last_run_with_a_generated_name(tmp_path, kind):
+    earlier = {"tune-zzzzz": 1, "tune-bcdfg": 2, "tune-small": 3, "tune-big-bcdfg": 4}
+    watched = [each for name, gpus in earlier.items() for each in past_run(named(RUNS[kind](gpus), name))]
+    watched += added(*named(RUNS[kind](16), "tune-hjklm"))
+    watched += past_run(named(RUNS[kind](5), "tune-ccccc"))
+    with case_after(tmp_path, watched, f"{kind}/team/tune-hjklm") as case:
+        (change,) = changes_that_help(case)
+    assert (change.last_run.name, change.fields[0].before) == ("tune-bcdfg", "2")
+
+
+def test_recorded_prefix_needs_no_separator_and_is_no_edit(tmp_path):
+    watched = past_run(named(RUNS["Job"](2), "tunebcdfg"))
+    watched += added(*named(RUNS["Job"](16), "tunehjklm"))
+    watched += modified(named(RUNS["Job"](16), "tunehjklm", "tune")[0])  # as after an upgrade of the recorder
+    with case_after(tmp_path, watched, "Job/team/tunehjklm") as case:
+        (change,) = changes_that_help(case)
+        assert change.position < case.job.pods[0].arrival
+
+
+@pytest.mark.slow
+def test_redacted_log_keeps_the_runs_of_a_prefix_together(tmp_path, capsys, monkeypatch):
+    ganger = Ganger(capsys, monkeypatch)
+    watched = [*NODES, *past_run(named(RUNS["Job"](2), "secret-bcdfg", "secret-"))]
+    watched += added(*named(RUNS["Job"](16), "secret-hjklm", "secret-"))
+    watch = tmp_path / "watch.json"
+    watch.write_text("\n".join(map(json.dumps, watched)))
+    log = tmp_path / "redacted.jsonl"
+    log.write_text(ganger("log", "export", "--redact", "-f", str(watch)).out)
+    assert "secret" not in log.read_text()
+    job = re.findall(r'"Job/([^"]+)"', log.read_text())[-1]
+    answer = ganger("why", f"job/{job}", "-f", str(log), "--deadline", "600", "-o", "json").out
+    assert [(each["before"], each["after"]) for each in json.loads(answer)["changes"]] == [("2", "16")]
+
+
+def test_unlike_job_with_the_same_prefix_does_not_hide_an_equal_run(tmp_path):
+    watched = past_run(named(RUNS["Job"](8), "tune-bbbbb")) + past_run(named(RUNS["Job"](2), "tune-ccccc"))
+    watched += added(*named(RUNS["Job"](8), "tune-ddddd"))
+    with case_after(tmp_path, watched, "Job/team/tune-ddddd") as case:
+        assert changes_since_last_run(case) == []
+
+
+@pytest.mark.slow(one_in=6, ci_one_in=5)
+@pytest.mark.parametrize("kind", ["Job", "PodGroup"])
+@pytest.mark.parametrize("order", ["service, run", "run, service", "pending, run, service"])
+def test_service_beside_which_an_equal_run_started_is_not_blamed(tmp_path, kind, order):
+    """The job needs 7 GPUs of each node. An old Pod takes one of n0 at last, which is no listed change."""
+
+    def server(name, created, **placed):
+        pod = thing("Pod", name, spec=spec_of({GPU: "1"}, {GPU: "1"}, restartPolicy="Always", **placed))
+        pod["metadata"]["creationTimestamp"] = created
+        return modified(pod)
+
+    new = rfc3339(parse_rfc3339(CREATED) + 3600 * SECOND)
+    steps = {
+        "pending": server("board", new),
+        "service": server("board", new, nodeName="n0"),
+        "run": past_run(RUNS[kind](7)),
+    }
+    watched = server("old", CREATED) + [each for step in order.split(", ") for each in steps[step]]
+    watched += server("old", CREATED, nodeName="n0") + added(*RUNS[kind](7))
+    with case_after(tmp_path, watched, f"{kind}/team/train") as case:
+        assert causes(case)
+        blame = blame_of(case, findings_left(case, ()), search_budget(None))
+    assert [each.ref.name for each in blame.changes] == ([] if order == "service, run" else ["board"])

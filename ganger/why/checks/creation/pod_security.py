@@ -68,6 +68,8 @@ def _enforced_level(case: Case) -> str | None:
         return None
     labels = case.manifests_at([record.manifest])[record.manifest]["metadata"].get("labels") or {}
     level: str | None = labels.get(ENFORCE_LABEL)
+    if level is None and case.original is not None and _enforced_level(case.original):
+        return "privileged"  # the refusal came from the label, which the copy does not have
     return level
 
 

@@ -1,0 +1,41 @@
+"""Clears changes with which an equal run of the job has started. None of them is the cause."""
+
+from collections.abc import Sequence
+
+from ganger.domain.findings.changes import Action, Change
+from ganger.domain.kube.resources import parse_amounts
+from ganger.domain.state.state import State
+from ganger.history.lookup.jobs import top_level_job_of
+from ganger.why.blame.larger_pods import request_of
+from ganger.why.blame.last_run import start_of_last_equal_run
+from ganger.why.blame.past_runs import RunStart
+from ganger.why.case.case import Case
+
+
+def has_started_despite(case: Case, changes: Sequence[Change]) -> bool:
+    """Whether an equal run has started while all of `changes` were in effect."""
+    start = start_of_last_equal_run(case)
+    if start is None or not all(_comes_before(change, start) for change in changes):
+        return False
+    growths = [change for change in changes if change.action is Action.GREW]
+    if not growths:
+        return True
+    then = case.cluster.state_at(start.first_binding)
+    return all(_had_its_nodes(case, then, growth) for growth in growths)
+
+
+def _comes_before(change: Change, start: RunStart) -> bool:
+    """Whether a run met a change. A quota or a policy does not stop the Pods that exist already."""
+    is_about_nodes = change.kind == "Node" or change.action is Action.GREW
+    return change.position < (start.first_binding if is_about_nodes else start.first_creation)
+
+
+def _had_its_nodes(case: Case, then: State, growth: Change) -> bool:
+    """Whether a growth was complete. A run can start during a rollout, or while the new Pods wait."""
+    nearby = (pod for pod in then.bound_pods() if pod.namespace == growth.ref.namespace)
+    pods = [pod for pod in nearby if top_level_job_of(case.cluster, then, pod) == growth.ref]
+    for field in growth.fields:
+        resource = str(field.path[-1])
+        before = parse_amounts({resource: field.before})[resource]
+        pods = [pod for pod in pods if request_of(pod, resource) > before]
+    return len(pods) >= growth.pods_before + len(growth.pods)
