@@ -172,6 +172,37 @@ class HistoryAnswer(ToolAnswer):
     items: list[HistoryStep] = Field(description="The newest is first.")
 
 
+class ToolVictims(ToolData):
+    """Jobs with the same harm and cause."""
+
+    text: str
+    jobs: list[str]
+    cause: str
+    remedy: ToolRemedy | None = None
+
+
+class ToolOperation(ToolData):
+    """What a person would call one change. It may have been meant."""
+
+    quoted: Literal[True] = Field(description=_QUOTED)
+    position: int | None = None
+    since: str
+    until: str
+    writer: str | None = None
+    summary: str
+    is_before_period: bool = False
+    hurt: list[str] = []
+
+
+class ChangesAnswer(ToolAnswer):
+    summary: str = Field(description="About all jobs, whatever `name` and `namespace` are.")
+    any_hurt: bool
+    unexamined: list[str] = Field([], description="Each may hide further harm. Pass them on.")
+    items: list[ToolOperation]
+    victims: list[ToolVictims] = Field([], description="Only with `position`.")
+    changes: list[ToolChange] = Field([], description="Only with `position`.")
+
+
 class ToolFigures(ToolData):
     """`limit` includes borrowing. `lent` is idle quota that others use. `waiting` is what waiters request."""
 

@@ -17,6 +17,7 @@ from pydantic import Field
 from ganger.cli.agents import results
 from ganger.cli.agents.source import ServedSource, ToolCallContext
 from ganger.cli.agents.views import (
+    changes_result_fields,
     pending_job_fields,
     quota_queue_fields,
     story_item_fields,
@@ -37,6 +38,8 @@ from ganger.cli.source.job_names import format_closest_names, resolve_job_name, 
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
 from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
+from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.report.summary import summary_sentences
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
 from ganger.tables.unsafe_characters import escape_unsafe_characters
@@ -242,6 +245,36 @@ class Tools:
         }
         return _build_tool_result(call, results.HistoryAnswer, fields, max_kb, next_page)
 
+    def changes(
+        self,
+        name: Annotated[str | None, Field(description="Only victims with this in their KIND/NAME.")] = None,
+        namespace: Within = None,
+        since: At = None,
+        until: At = None,
+        position: Annotated[
+            int | None, Field(ge=1, description="One item, with causes and remedies.")
+        ] = None,
+        all: Annotated[bool, Field(description="Also changes without a victim.")] = False,  # noqa: A002
+        offset: Offset = 0,
+        max_kb: MaxKb = DEFAULT_MAX_KB,
+    ) -> Annotated[CallToolResult, results.ChangesAnswer]:
+        """Which changes of a recorded cluster hurt which jobs, and whose next run cannot start.
+
+        Default: the last 24 hours.
+        """
+        with self._source.open_for_tool_call() as call:
+            answer = call.questions.changes(
+                PeriodQuery(since, until),
+                position=position,
+                with_harmless=all,
+                deadline=LONGEST_SERVER_DEADLINE_S,
+            )
+        is_wanted = partial(_is_wanted_job, name or "", namespace or "") if name or namespace else None
+        fields = changes_result_fields(answer, is_wanted, in_full=position is not None)
+        next_page = _make_next_offset_hint(offset, len(fields["items"]))
+        fields["items"] = fields["items"][offset:][: max_kb * _ITEMS_PER_KB]
+        return _build_tool_result(call, results.ChangesAnswer, fields, max_kb, next_page)
+
     def quota(
         self,
         name: Annotated[str | None, Field(description="A queue or cohort, with those around it.")] = None,
@@ -387,6 +420,12 @@ def _filter_jobs_by_name(
     with resolve_job_name(questions, target, at) as named:
         told, _ = questions.why(named, at=at, level=0, deadline=0)
     return [each for each in jobs if each.job == told.job or each.object == told.object]
+
+
+def _is_wanted_job(name: str, namespace: str, subject: str) -> bool:
+    job = Ref.parse(subject)
+    has_name = any(name.lower() in each.lower() for each in (subject, f"{job.kind}/{job.name}"))
+    return has_name and namespace in ("", job.namespace)
 
 
 def _filter_queues(listing: QuotaListing, name: str | None, namespace: str | None) -> QuotaListing:

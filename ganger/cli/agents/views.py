@@ -1,6 +1,6 @@
 """Converts the answers of the commands to the fields of the MCP tools' results. Nothing here judges."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from msgspec.structs import asdict, replace
@@ -32,6 +32,14 @@ from ganger.why.answer.headline import (
 )
 from ganger.why.answer.shown_changes import describe_search_limits
 from ganger.why.answer.stop_lines import all_stop_lines
+from ganger.why.operations.items import Changes, ListedOperation
+from ganger.why.operations.wording import (
+    EARLIER_HEADING,
+    ChangesWording,
+    group_by_cause,
+    group_by_harm,
+    in_listed_order,
+)
 from ganger.why.quota.listing import QuotaQueue
 from ganger.why.story.items import StoryItem
 from ganger.why.waiting.overview_items import UnstartedJob
@@ -98,6 +106,49 @@ def story_item_fields(item: StoryItem) -> Fields:
     if cause is not None and cause.said is not None and cause.said.message in item.text:
         cause = replace(cause, said=None)
     return {**asdict(item), "text": "", "said": Said(quoted=True, message=item.text), "cause": cause}
+
+
+def changes_result_fields(
+    answer: Changes, is_wanted: Callable[[str], bool] | None, *, in_full: bool
+) -> Fields:
+    """With `is_wanted`, keep only the victims that it accepts, and the operations that hurt them."""
+    words = ChangesWording(answer)
+    operations = _select_operations(answer.operations, is_wanted)
+    earlier = _select_operations(answer.earlier_operations, is_wanted)
+    sentences = [words.headline(), words.unexplained(), words.others()]
+    if answer.earlier_operations:
+        sentences.append(f"{EARLIER_HEADING}: {len(answer.earlier_operations)}.")
+    victims = [same for each in operations for same in group_by_cause(each)] if in_full else []
+    return {
+        "summary": " ".join(filter(None, sentences)),
+        "any_hurt": answer.any_hurt,
+        "unexamined": answer.unexamined,
+        "notes": answer.notes,
+        "items": [
+            *(_operation_fields(each, words) for each in operations),
+            *(_operation_fields(each, words) | {"is_before_period": True} for each in earlier),
+        ],
+        "victims": [
+            {**asdict(same.first), "text": same.describe(), "jobs": same.subjects} for same in victims
+        ],
+        "changes": [{**asdict(change), "quoted": True} for each in operations for change in each.changes],
+    }
+
+
+def _select_operations(
+    operations: Iterable[ListedOperation], is_wanted: Callable[[str], bool] | None
+) -> list[ListedOperation]:
+    if is_wanted is None:
+        return in_listed_order(operations)
+    narrowed = (
+        replace(each, hurt=tuple(job for job in each.hurt if is_wanted(job.job))) for each in operations
+    )
+    return in_listed_order(each for each in narrowed if each.hurt)
+
+
+def _operation_fields(operation: ListedOperation, words: ChangesWording) -> Fields:
+    hurt = [same.describe() for same in group_by_harm(operation)]
+    return {**asdict(operation), "quoted": True, "summary": words.what(operation), "hurt": hurt}
 
 
 def quota_queue_fields(queue: QuotaQueue) -> Fields:

@@ -27,8 +27,9 @@ if TYPE_CHECKING:
 def command(settings: Settings, server: str | None, namespace: str) -> None:
     """Answer the questions of an agent, as an MCP server on standard input and output.
 
-    Its tools are why, pending, history, quota, whatif and report. They read only the store, server, file or
-    running cluster that is given here, and change nothing. ganger must be installed with the extra `mcp`.
+    Its tools are why, pending, history, changes, quota, whatif and report. They read only the store, server,
+    file or running cluster that is given here, and change nothing. ganger must be installed with the extra
+    `mcp`.
     """
     if find_spec("mcp") is None:
         raise CannotDo(

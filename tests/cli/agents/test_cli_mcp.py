@@ -151,7 +151,15 @@ def test_tools_answer_alike_from_server_and_file_and_accept_bare_names(ganger, f
 def test_tools_are_typed_read_only_and_take_no_file_url_or_command():
     with in_process(LENT) as agent:
         tools = agent.tools()
-    assert [each.name for each in tools] == ["why", "pending", "history", "quota", "whatif", "report"]
+    assert [each.name for each in tools] == [
+        "why",
+        "pending",
+        "history",
+        "changes",
+        "quota",
+        "whatif",
+        "report",
+    ]
     page = (REPO / "docs/reference/mcp.md").read_text()
     for tool in tools:
         assert tool.annotations.read_only_hint
