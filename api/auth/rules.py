@@ -50,6 +50,7 @@ _DISCOVERY: Final = (
 def access_rules_by_route() -> Mapping[str, AccessRule]:
     """The rules by method and path of their routes, such as `GET /ui/{kind}`."""
     log = _rule_with_fixed_rights(PathRight("get", f"{_API_ROOT}/log"))
+    changes_page = _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/changes"))
     return {
         **{f"GET {path}": _rule_with_fixed_rights() for path in _DISCOVERY},
         **{
@@ -101,6 +102,9 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
         "GET /ui/why": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("why", request)],
         "GET /ui/report": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("report", request)],
         "GET /ui/quota": _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),
+        "GET /ui/changes": changes_page,
+        "GET /ui/changes/{position}": changes_page,
+        "GET /ui/log/{position}": log,
         "GET /ui/{kind}": _list_page_rights,
         f"GET /ui/{_IN_NAMESPACE}": partial(_job_or_object_rights, ["why", "history", "map"]),
         f"GET /ui/{_IN_NAMESPACE}/whatif": partial(_subresource_rights, ["why", "map", "whatif"]),

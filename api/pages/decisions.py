@@ -15,8 +15,7 @@ from pydantic import Field
 
 from ganger.advising.logged_advice import ADVISED, newest_decisions
 from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
-from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, PageRoute, resolve_time_field
+from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, QuestionPageRoute, resolve_time_field
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.routers.rejections import FilterQuery, make_examiner
@@ -72,14 +71,7 @@ class _Row(NamedTuple):
     wait: FoldedWait | None = None
 
 
-class _DecisionsRoute(PageRoute):
-    """A route that is limited like `why`, since it examines rejections."""
-
-    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
-        return concurrency_limits_of(request).questions
-
-
-router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_DecisionsRoute)
+router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=QuestionPageRoute)
 
 
 @router.get("/decisions")
@@ -106,14 +98,12 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
         others = _other_rows(cluster, wanted, after=after, before=before)
         rows = list(islice(merge(rows, others, key=attrgetter("position"), reverse=True), ROWS_PER_PAGE + 1))
     shown = rows[:ROWS_PER_PAGE]
-    may_read_events = page.may_read_events()
     answer = page.render(
         "decisions.html",
         title="Decisions",
         later=LATER_MARKER,
         rows=shown,
-        may_read_events=may_read_events,
-        events=_small_events(cluster, shown) if may_read_events else {},
+        events=_small_events(cluster, shown) if page.may_read_events() else {},
         notes=list(rejection_notes(cluster, wanted, examiner, is_empty=not has_rejections)),
         has_newer=query.before is not None,
         has_older=len(rows) > len(shown),

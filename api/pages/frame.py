@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
 from fastapi.exceptions import RequestValidationError
@@ -30,12 +30,11 @@ from ganger.domain.state.group_forest import MAX_TREE_LEVELS
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
-from ganger.domain.workloads.read_scope import scope_of, summarize_missing_rights
+from ganger.domain.workloads.read_scope import is_snapshot_without_history, scope_of, summarize_missing_rights
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
-from ganger.history.timeline import DAY
+from ganger.history.timeline import DAY, TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
-from ganger.why.answer.explanation import BlamedChange
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
@@ -49,7 +48,7 @@ At = Annotated[
 _VIEW_PARAMETERS = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort", "check")
 """The parameters of the chart and of the list of jobs, which stay when the moment changes."""
 
-_WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
+KINDS_WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
 
 _QUEUE: Final = re.compile(r"\bClusterQueue ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)")
 
@@ -79,6 +78,13 @@ class PageRoute(PastStateRoute):
                 return await _error_page(request, error)
 
         return handle_page_request
+
+
+class QuestionPageRoute(PageRoute):
+    """A page that is always limited like `why`, since it examines many jobs."""
+
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        return concurrency_limits_of(request).questions
 
 
 async def _redirect_to_exact_time(request: Request) -> Response | None:
@@ -131,6 +137,15 @@ def page_router() -> APIRouter:
     return APIRouter(prefix=ROOT, include_in_schema=False, route_class=PageRoute)
 
 
+class MarkedChange(NamedTuple):
+    """A change for the chart, with its time in RFC 3339."""
+
+    time: str
+    text: str
+    link: str
+    is_harmful: bool = True
+
+
 class PageFrame:
     """Renders one page with the header that all pages share: the cluster and the moment shown."""
 
@@ -143,8 +158,10 @@ class PageFrame:
         self.now = Links(request, None)
         self.chosen = _nonempty_parameters(request, "at", "level", *_VIEW_PARAMETERS)
         self._values = _base_template_values(request, at) | {"position": state.position, "time": rfc3339(now)}
-        self.blamed_changes: Sequence[BlamedChange] = ()
-        """What the search for remedies has found, for the chart, which is rendered after that search."""
+        self.marked_changes: Sequence[MarkedChange] = ()
+        """The changes for the chart, the oldest first. The chart is rendered after the search for them."""
+        self.period: TimeWindow | None = None
+        """The time that the page is about, if that is neither the whole log nor the life of a job."""
         self.has_queues = has_queues(state)
         queues = state.read_objects.get(CLUSTER_QUEUE.name, {})
         self.names = ObjectLinker(
@@ -152,6 +169,7 @@ class PageFrame:
         )
         self._values |= {
             "changed": self.link_with_parameters,
+            "has_history": not is_snapshot_without_history(state),
             "has_queues": self.has_queues,
             "names": self.names,
         }
@@ -201,6 +219,7 @@ class PageFrame:
         return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
 
     def render(self, template: str, **values: object) -> Response:
+        self._values["may_read_events"] = self.may_read_events()
         gaps = describe_gaps_at(self._log, self.moment.now, self._state)
         return html_response(
             template, self._values | redact_page_values(self._request, {**values, "gaps": gaps})
@@ -248,6 +267,7 @@ def _base_template_values(request: Request, at: str | None) -> dict[str, object]
         "at": at,
         "of_view": _nonempty_parameters(request, *_VIEW_PARAMETERS),
         "kinds": LISTED_KINDS,
+        "has_history": False,
         "has_queues": False,
         "has_workloads": False,
         "is_saved": request.app.state.clusters.is_saved,
@@ -346,7 +366,7 @@ class ObjectLinker:
         ref, kind = Ref.parse(subject), self.titles.kind_of(subject)
         if kind == NODE.name and not ref.name.isalpha():  # a name of letters can be a word of the sentence
             yield ref.name
-        elif kind.partition(".")[0] in _WITH_PAGES and ref.namespace:
+        elif kind.partition(".")[0] in KINDS_WITH_PAGES and ref.namespace:
             yield from (f"{kind} {ref.key}", ref.key)
             if ref.namespace == namespace:
                 yield f"{kind} {ref.name}"

@@ -41,6 +41,10 @@ class Links:
         """Link to the page of the object `Kind/namespace/name`."""
         return self.to(_path_of_subject(subject), **query)
 
+    def event(self, position: int) -> str:
+        """Link to the page of the event at `position`."""
+        return self.to(f"/log/{position}", at=None)
+
     def event_stream_url(self, subjects: Sequence[str], *, after: int) -> str:
         """Return the URL that streams events after a log position, about `subjects` if any."""
         return f"{self._prefix}/ganger/v1/log?{urlencode({'after': after, 'subject': subjects}, doseq=True)}"

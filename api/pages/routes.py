@@ -13,7 +13,7 @@ from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.errors import bad_value_error
-from ganger.api.pages import decisions, find, quota, report, static_files, would_help
+from ganger.api.pages import decisions, event, find, operations, quota, report, static_files, would_help
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router, subjects_for_live_updates
 from ganger.api.pages.gantt import render_gantt_part
 from ganger.api.pages.job_list import ORDERS, JobListPage, JobsQuery
@@ -107,7 +107,9 @@ ROUTERS: Final = (
     root_router,
     static_files.router,
     decisions.router,
+    event.router,
     find.router,
+    operations.router,
     quota.router,
     report.router,
     would_help.router,
@@ -147,7 +149,9 @@ def objects(request: Request, served: ExistingCluster, kind: str, at: At = None,
     wanted = next((each for each in LISTED_KINDS if each.plural == kind), None)
     if wanted is None:
         nearest = (
-            "decisions" if kind == "rejections" else nearest_name(kind, ("decisions", "quota", "report"))
+            "decisions"
+            if kind == "rejections"
+            else nearest_name(kind, ("changes", "decisions", "quota", "report"))
         )
         if nearest:
             raise NotFound(f"there is no page {kind}; did you mean {router.prefix}/{nearest}?")

@@ -65,10 +65,12 @@ def _timeline_template_values(
     usual = whole if gang is None else gang.window
     if page.position < head.position and "at" in page.chosen:
         usual = usual.extended_to(whole.clamp(page.moment.now))
-    if page.blamed_changes:
-        oldest = parse_rfc3339(page.blamed_changes[0].time)
+    if page.period is not None:
+        usual = possible.subwindow(page.period.begin, page.period.length)
+    elif page.marked_changes:
+        oldest = parse_rfc3339(page.marked_changes[0].time)
         usual = usual.extended_to(whole.clamp(oldest - (usual.end - oldest) // 10))
-        usual = usual.extended_to(parse_rfc3339(page.blamed_changes[-1].time))
+        usual = usual.extended_to(parse_rfc3339(page.marked_changes[-1].time))
     chosen = _parse_time_window(cluster, page.chosen, whole, possible)
     window = chosen or usual
     starts = column_start_times(window)
@@ -90,8 +92,8 @@ def _timeline_template_values(
             for each in chart.columns
         ],
         "marks": list(attempt_marks(chart, attempts)),
-        "change_marks": list(change_marks(chart, page.blamed_changes)),
-        "may_read_events": bool(page.blamed_changes) and page.may_read_events(),
+        "change_marks": list(change_marks(chart, page.marked_changes)),
+        "is_about_job": life is not None,
         "before": [each.position for each in attempts if each.position < page.position],
         "after": [each.position for each in attempts if each.position > page.position],
         "moves": _pan_and_zoom_links(page, window, whole)

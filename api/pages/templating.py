@@ -26,6 +26,7 @@ from ganger.why.answer import headline as answer
 from ganger.why.answer.folded_tree import fold_tree
 from ganger.why.answer.shown_changes import change_lines, describe_search_limits
 from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait_time_and_attempts
+from ganger.why.operations import wording as operation_words
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))
@@ -68,7 +69,7 @@ _environment = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_environment.globals |= {"scripts": SCRIPTS, "detail_lines": detail_lines}
+_environment.globals |= {"scripts": SCRIPTS, "detail_lines": detail_lines, "operation_words": operation_words}
 _environment.filters |= {
     "headline": answer.headline_of,
     "brief": answer.without_side_remarks,

@@ -11,7 +11,7 @@ from fastapi import Request
 from ganger.api.access import user_access_of
 from ganger.api.clusters import ServedCluster
 from ganger.api.pages.formatting import CARDS, JOBS, format_short_time, resource_display_name
-from ganger.api.pages.frame import PageFrame
+from ganger.api.pages.frame import MarkedChange, PageFrame
 from ganger.api.pages.page_cache import make_timeout_check
 from ganger.api.pages.time_axis import Tick, time_ticks
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
@@ -31,7 +31,6 @@ from ganger.report.gpu_time_series import (
 )
 from ganger.report.projection import ProjectionStopped, sum_jobs_at_times
 from ganger.report.rows import Projection
-from ganger.why.answer.explanation import BlamedChange
 
 HEIGHT: Final = 100
 """The height of the chart in its own units, which are percent. A column is one unit wide."""
@@ -62,11 +61,12 @@ class AttemptMark(NamedTuple):
 
 
 class ChangeMark(NamedTuple):
-    """A chart marker for the changes in one column that stop a job, with the first change's position."""
+    """A chart marker for the changes in one column. It stands for the first that hurt a job."""
 
     percent: float
-    position: int | None
+    link: str
     text: str
+    is_harmful: bool
 
 
 class Chart(NamedTuple):
@@ -151,16 +151,17 @@ def attempt_marks(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[A
         yield AttemptMark(column, last.position, last.outcome, text)
 
 
-def change_marks(chart: Chart, changes: Iterable[BlamedChange]) -> Iterator[ChangeMark]:
+def change_marks(chart: Chart, changes: Iterable[MarkedChange]) -> Iterator[ChangeMark]:
     """Yield one mark for each chart column that has changes. `changes` are in the order of time."""
     inside = (each for each in changes if chart.starts.start <= parse_rfc3339(each.time) < chart.starts.stop)
     for column, group in groupby(
         inside, lambda each: _column_index_at(chart.columns, parse_rfc3339(each.time))
     ):
-        first, *later = group
+        first, *later = sorted(group, key=lambda each: not each.is_harmful)
         more = f", and {count_noun(len(later), 'more change')}" if later else ""
         percent = round(100 * (column + 0.5) / len(chart.columns), 2)
-        yield ChangeMark(percent, first.position, f"{format_short_time(first.time)}: {first.text}{more}")
+        text = f"{format_short_time(first.time)}: {first.text}{more}"
+        yield ChangeMark(percent, first.link, text, first.is_harmful)
 
 
 def _format_amount(resource: str, amount: float) -> str:

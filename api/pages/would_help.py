@@ -12,7 +12,7 @@ from fastapi.responses import Response
 from ganger.api.clusters import ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
-from ganger.api.pages.frame import At, PageFrame, page_router
+from ganger.api.pages.frame import At, MarkedChange, PageFrame, page_router
 from ganger.api.pages.links import Links, object_path
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.time_axis import axis_percent, time_ticks
@@ -29,7 +29,7 @@ from ganger.history.timeline import ResourceInTime
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
 from ganger.whatif.remedy_simulation import AffectedJob, TriedHelp, proved_remedies_by_name
-from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.explanation import BlamedChange, Explanation
 from ganger.why.answer.headline import headline_of, remedies_of
 from ganger.why.help_cache import HelpQuestion, url_names_of_changes
 from ganger.why.question import why
@@ -69,17 +69,21 @@ def remedies_template_values(
     Remedies named in `linked` get a link to their what-if page. If the search for remedies (`answer`) gives
     another headline than the page's explanation (`shown`), the new headline replaces the old.
     """
-    page.blamed_changes = answer.changes or ()
+    page.marked_changes = [_mark_of(page, each) for each in answer.changes or ()]
     remedies = remedies_of(answer)
     names = (name if name in linked else "" for name in url_names_of_changes(remedies))
     listed = list(zip(remedies, names, strict=True))
     return {
         "answer": answer,
-        "may_read_events": bool(answer.changes) and page.may_read_events(),
         "corrects_headline": headline_of(answer).line != headline_of(shown).line,
         "first": [(each, name) for each, name in listed if each.level == 1],
         "further": [(each, name) for each, name in listed if each.level > 1],
     }
+
+
+def _mark_of(page: PageFrame, change: BlamedChange) -> MarkedChange:
+    link = page.now.event(change.position) if change.position and page.may_read_events() else "#changed"
+    return MarkedChange(change.time, change.text, link)
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}/whatif")

@@ -44,6 +44,7 @@ from ganger.domain.findings.phrase import QUEUE_KINDS, always_visible
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
 from ganger.report.rows import JobRow
+from ganger.store.chain import StoredEvent
 
 _ANSWER: Final = "ganger.filtered_answer"
 """The key in a request's scope for its _RedactingResponse, if it has one."""
@@ -106,6 +107,18 @@ def make_redactor(request: Mapping[str, Any]) -> Callable[[str], str] | None:
     """Return a function that hides others' names in a text; None if the user sees all. It can block."""
     answer = request.get(_ANSWER)
     return None if answer is None else cache(answer.make_text_redactor(is_refusal=False))
+
+
+def visible_event(request: Mapping[str, Any], stored: StoredEvent) -> StoredEvent | None:
+    """Return an event as the user gets it from the log; None if its object is hidden. It can block."""
+    answer = request.get(_ANSWER)
+    if answer is None:
+        return stored
+    texts = answer.make_text_redactor(is_refusal=False)
+    line = msgspec.json.decode(stored.line)
+    if _is_about_hidden_object(line, texts):
+        return None
+    return stored._replace(line=msgspec.json.encode(redact_value(line, texts)))
 
 
 def make_visibility_predicate(request: Mapping[str, Any]) -> Callable[[str], bool]:

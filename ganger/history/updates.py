@@ -52,7 +52,7 @@ class ObjectVersions:
         """Return the fields that an event changes; None if it is no update of a known version."""
         if isinstance(payload, ev.PodPlaced | ev.PodBound):
             self._bound_pods.add(payload.pod)
-        new = _version_in(payload)
+        new = version_in(payload)
         if new is None:
             return None
         old = self._last.get((new.kind, new.key))
@@ -75,13 +75,13 @@ class ObjectVersions:
         types = [name for name in (f"{new.kind}Added", f"{new.kind}Updated") if name in ev.PAYLOADS]
         subject = f"{new.kind.partition('.')[0]}/{new.key}"
         for stored in self._earlier(subject, position, types or [ev.ObjectObserved.__name__]):
-            old = _version_in(EVENT_READER.decode_event(stored.type, stored.line).payload)
+            old = version_in(EVENT_READER.decode_event(stored.type, stored.line).payload)
             if old is not None and (old.kind, old.key) == (new.kind, new.key):
                 return old
         return None
 
 
-def _version_in(payload: ev.Payload) -> _Version | None:
+def version_in(payload: ev.Payload) -> _Version | None:
     match payload:
         case ev.ObjectObserved() if payload.kind not in REPORT_KINDS:
             return _Version(payload.kind, payload.key, payload.uid, payload.object)

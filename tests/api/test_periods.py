@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND
 from support.objects.build import node, pod
 from support.running.api_world import GANGER_V1, NODES, PODS, Api
 
-ROUTES = ["diff", "timeline", "report", "export", "rejections", "nodes/n1/history"]
+ROUTES = ["diff", "timeline", "report", "export", "rejections", "nodes/n1/history", "changes"]
 
 
 @pytest.fixture

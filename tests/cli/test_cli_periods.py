@@ -11,7 +11,7 @@ from support.commands.cli_world import Ganger, MemoryCluster
 from support.objects.build import node, pod
 from support.running.threaded_server import serving
 
-REMOTE = ["history no/n1", "timeline -o json", "diff", "report -o json", "log export"]
+REMOTE = ["history no/n1", "timeline -o json", "diff", "report -o json", "log export", "changes -o json"]
 
 
 @pytest.fixture

@@ -57,7 +57,7 @@ def command(
     if output == "json":
         print_json(answer)
     elif position is None:
-        print_text(render_operations(answer, current_screen(), _command_for_one_operation(period)))
+        print_text(render_operations(answer, current_screen(), _command_for_one_operation(until)))
     else:
         print_text(render_one_operation(answer, current_screen()))
     if answer.any_hurt:
@@ -65,9 +65,7 @@ def command(
     return 2 if answer.unexamined else 0
 
 
-def _command_for_one_operation(period: PeriodQuery) -> str:
-    words = ["changes", "POSITION"]
-    for flag, moment in (("--since", period.since), ("--until", period.until)):
-        if moment is not None:
-            words += [flag, moment.removeprefix("-")]
-    return hint_command(shlex.join(words))
+def _command_for_one_operation(until: str | None) -> str:
+    """Repeat only the end of the period, since the period of one operation begins with that operation."""
+    end = "" if until is None else f" --until {shlex.quote(until.removeprefix('-'))}"
+    return hint_command(f"changes POSITION{end}")

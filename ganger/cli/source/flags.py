@@ -40,7 +40,7 @@ _STORE_OPTIONS_KEY: Final = "ganger.store_options"
 _INSECURE_FLAG: Final = "--insecure-skip-tls-verify"
 
 _HINT: Final = (
-    r"`ganger ((?:why |quota |history |reproduce |whatif|replay|apply"
+    r"`ganger ((?:why |changes |quota |history |reproduce |whatif|replay|apply"
     r"|db upgrade|db backup --salvage|log verify(?=`))[^`]*)`"
 )
 """A command in a message that is meant for the source that is being read."""

@@ -1,0 +1,84 @@
+"""The page of one event, to which the positions on all other pages lead."""
+
+from functools import partial
+from typing import Any, NamedTuple
+
+from fastapi import Request
+from fastapi.responses import Response
+
+from ganger.api.access import user_access_of
+from ganger.api.clusters import ExistingCluster
+from ganger.api.pages.frame import KINDS_WITH_PAGES, page_router, render_stateless_page
+from ganger.api.tenants.answers import visible_event
+from ganger.api.url_parameters import Position
+from ganger.domain.describing.change_words import field_name, format_whole_value
+from ganger.domain.errors import Expired
+from ganger.domain.kube.kinds import NODE, find_kind
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
+from ganger.history.one_event import DescribedEvent, describe_event
+from ganger.why.quota.tree import has_queues
+
+router = page_router()
+
+
+class _FieldRow(NamedTuple):
+    """A changed field. An absent value is empty."""
+
+    name: str
+    values: tuple[str, str]
+    by: str | None
+
+
+@router.get("/log/{position}")
+def event(request: Request, served: ExistingCluster, position: Position) -> Response:
+    """Show an event in words. The page is made of what `/ganger/v1/log` sends to the same user."""
+    cluster = served.cluster
+    stored = cluster.log.get(position)
+    if stored is None:
+        raise Expired(f"there is no event at position {position}")
+    render = partial(
+        render_stateless_page,
+        request,
+        "event.html",
+        title=f"Event {position}",
+        event_position=position,
+        time=rfc3339_micro(stored.at),
+        type=stored.type,
+        has_history=not is_snapshot_without_history(cluster.state),
+        has_queues=has_queues(cluster.state),
+    )
+    visible = visible_event(request, stored)
+    if visible is None:
+        return render(summary=None)
+    described = describe_event(cluster, visible, partial(visible_event, request))
+    envelope = decode_line(visible.line)
+    return render(
+        summary=described.summary,
+        writer=described.writer,
+        earlier=described.earlier,
+        rows=_field_rows(described),
+        cause=envelope.cause,
+        objects=[(each, _has_page(request, each)) for each in envelope.subjects if "/" in each],
+    )
+
+
+def _field_rows(described: DescribedEvent) -> list[_FieldRow]:
+    return [
+        _FieldRow(field_name(field.path), (_format_side(field.before), _format_side(field.after)), writer)
+        for field, writer in described.fields
+    ]
+
+
+def _format_side(value: Any) -> str:
+    return "" if value is None else format_whole_value(value)
+
+
+def _has_page(request: Request, subject: str) -> bool:
+    """Return whether the object has a page. A tenant may lack the right to open that of another kind."""
+    kind = subject.partition("/")[0]
+    if kind in KINDS_WITH_PAGES or kind == NODE.name:
+        return True
+    return user_access_of(request).sees_all and bool(find_kind(kind) or find_recorded_kind(kind))
