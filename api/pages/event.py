@@ -16,9 +16,9 @@ from ganger.domain.errors import Expired
 from ganger.domain.kube.kinds import NODE, find_kind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.one_event import DescribedEvent, describe_event
+from ganger.history.recent_versions import is_dump
 from ganger.why.quota.tree import has_queues
 
 router = page_router()
@@ -47,7 +47,7 @@ def event(request: Request, served: ExistingCluster, position: Position) -> Resp
         event_position=position,
         time=rfc3339_micro(stored.at),
         type=stored.type,
-        has_history=not is_snapshot_without_history(cluster.state),
+        has_history=not is_dump(cluster, cluster.state),
         has_queues=has_queues(cluster.state),
     )
     visible = visible_event(request, stored)

@@ -30,9 +30,10 @@ from ganger.domain.state.group_forest import MAX_TREE_LEVELS
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
-from ganger.domain.workloads.read_scope import is_snapshot_without_history, scope_of, summarize_missing_rights
+from ganger.domain.workloads.read_scope import scope_of, summarize_missing_rights
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
+from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import DAY, TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
 from ganger.why.case.case import SCHEDULED_KINDS
@@ -169,7 +170,7 @@ class PageFrame:
         )
         self._values |= {
             "changed": self.link_with_parameters,
-            "has_history": not is_snapshot_without_history(state),
+            "has_history": not is_dump(cluster, state),
             "has_queues": self.has_queues,
             "names": self.names,
         }

@@ -31,11 +31,11 @@ def format_pod_names(pods: Iterable[HasName]) -> str:
     return f"Pod {names[0]}" if len(names) == 1 else f"{len(names)} Pods ({first_few(names)})"
 
 
-def first_few(names: Iterable[str]) -> str:
+def first_few(names: Iterable[str], most: int = _SHOWN) -> str:
     """Join the first few of `names`, and add how many more there are: `a, b, c and 2 more`."""
     every = list(names)
-    shown = ", ".join(every[:_SHOWN])
-    return f"{shown} and {len(every) - _SHOWN} more" if len(every) > _SHOWN else shown
+    shown = ", ".join(every[:most])
+    return f"{shown} and {len(every) - most} more" if len(every) > most else shown
 
 
 def nearest_name(name: str, names: Iterable[str]) -> str | None:

@@ -1,8 +1,10 @@
 """Each view names the change that stops the gang of the example `ran-yesterday`."""
 
+import json
 import re
 from contextlib import closing
 
+import msgspec
 import pytest
 
 from examples.incidents.make import MIDNIGHT, Day, node, ran_yesterday
@@ -86,11 +88,67 @@ def test_page_has_the_change_and_a_mark_that_links_to_its_event(served, query):
     html = served.client.get(f"/ui/{GANG}{query}").text
     assert f"by mei: {WORDS}" in Page(html).text.partition("Would help")[0]
     (link,) = re.findall(rf'<a href="([^"]+)" aria-label="[^"]*{WORDS}"', html)
-    event = served.get(link)["event"]
-    assert (event["type"], event["actor"]) == ("NodeUpdated", "user:mei")
+    event = Page(served.client.get(link).text).text
+    assert "by mei" in event
+    assert "field before after metadata.labels.pool train serving" in event
 
 
 def test_chart_of_another_period_has_no_mark(served):
     html = served.client.get(f"/ui/{GANG}?from=2026-03-02T20:00:00Z").text
     assert "<time-slider" in html
     assert 'class="changes"' not in html
+
+
+@pytest.mark.parametrize("position", [None, POSITION])
+def test_changes_has_one_answer_in_the_command_the_server_and_python(ganger, served, position):
+    words = ["changes", "--all", "--since=5", "--until=38", "-ojson", *([str(position)] if position else [])]
+    with open_cluster(LOG) as cluster:
+        answer = cluster.changes(position, since=5, until=38, all=True)
+    assert [each.summary for each in answer.operations if each.hurt] == [WORDS]
+    for source in (("-f", str(LOG)), ("--server", served.url)):
+        code, output, _ = ganger(*words, *source)
+        assert (code, json.loads(output)) == (1, json.loads(msgspec.json.encode(answer)))
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "text"),
+    [
+        ("--since 14:00", 1, "30  14:00  mei"),
+        ("30", 1, "kubectl label node n2"),
+        ("--until 13:00", 0, "no harm found"),
+        ("--since 18:00", 0, "Earlier changes"),
+        ("--deadline 0", 2, "not all was examined"),
+        ("30 --deadline 0", 2, "Not examined: The deadline"),
+        ("999", 2, "999"),
+    ],
+)
+def test_exit_code_of_changes(ganger, words, code, text):
+    result = ganger("changes", *words.split(), "-f", str(LOG))
+    assert result.code == code
+    assert text in result.out + result.err
+
+
+def test_changes_of_a_dump_gets_the_hint_to_record(ganger):
+    result = ganger("changes", "-f", str(REPO / "examples/clusters/kueue.json"))
+    assert (result.code, result.out) == (2, "")
+    assert "`ganger record`" in result.err
+
+
+def test_mcp_lists_the_operation_and_then_gives_its_remedy():
+    with in_process(LOG) as agent:
+        (listed,) = agent.ask("changes", name="podgroup/night")["items"]
+        (victims,) = agent.ask("changes", position=listed["position"])["victims"]
+        elsewhere = agent.ask("changes", namespace="other")
+    assert (listed["summary"], listed["hurt"]) == (WORDS, ["lab/nightly cannot start"])
+    assert victims["remedy"]["proved"]
+    assert (elsewhere["items"], elsewhere["anyHurt"]) == ([], True)
+
+
+@pytest.mark.parametrize("query", ["", "?since=2 Mar 2026 12:00&until=38", "?from=5&to=2999-01-01T00:00:00Z"])
+def test_page_changes_has_a_mark_that_leads_to_the_operation(served, query):
+    html = served.client.get(f"/ui/changes{query}").text
+    assert f"mei {WORDS} lab/nightly cannot start" in Page(html).text
+    (link,) = re.findall(rf'<a href="([^"]+)" aria-label="[^"]*{WORDS}"', html)
+    operation = Page(served.client.get(link).text)
+    assert "kubectl label node n2" in operation.text
+    assert f"/ui/log/{POSITION}" in operation.links

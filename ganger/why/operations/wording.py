@@ -10,6 +10,8 @@ from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperati
 
 EARLIER_HEADING: Final = "Earlier changes that hurt a job in this period"
 
+_MOST_NAMES: Final = 6
+
 _HARM_SENTENCES: Final = {
     JobHarm.CANNOT_START: ("{} cannot start", "{} cannot start"),
     JobHarm.STOPPED: ("{} was stopped", "{} were stopped"),
@@ -38,10 +40,10 @@ class SameHarm(NamedTuple):
         return self.first.harm is JobHarm.IF_SUBMITTED_AGAIN
 
     def describe(self, *, names_all: bool = False) -> str:
-        """Return `ml/a, ml/b, ml/c and 2 more cannot start`."""
+        """Return `ml/a, ml/b cannot start`. Of many jobs, it names the first few."""
         keys = [Ref.parse(each).key for each in self.subjects]
         sentence = by_count(len(keys), *_HARM_SENTENCES[self.first.harm])
-        return sentence.format(", ".join(keys) if names_all else first_few(keys))
+        return sentence.format(", ".join(keys) if names_all else first_few(keys, _MOST_NAMES))
 
 
 def _distinct_subjects(jobs: Iterable[HurtJob]) -> list[str]:

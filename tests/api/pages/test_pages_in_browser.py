@@ -25,6 +25,7 @@ pytestmark = pytest.mark.slow
 
 INCIDENTS = REPO / "examples" / "incidents"
 TREE, GANG, RACK = "part-too-big", "too-few-gpus", "full-rack"
+CHANGED = "ran-yesterday"
 
 QUEUES = INCIDENTS.parent / "clusters" / "kueue-lent.json"
 PAGES = [
@@ -48,6 +49,9 @@ PAGES = [
     "/clusters/queues/ui/why",
     "/clusters/queues/ui/report?by=job",
     f"/clusters/{GANG}/ui/report",
+    f"/clusters/{CHANGED}/ui/changes?all=true",
+    f"/clusters/{CHANGED}/ui/changes/30",
+    f"/clusters/{CHANGED}/ui/log/30",
 ]
 WAITING = PAGES[5]
 
@@ -70,10 +74,10 @@ CUT_OFF = """() => [...document.querySelectorAll("body *")]
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A server with three incidents, each as a cluster, and a cluster with queues."""
+    """A server with four incidents, each as a cluster, and a cluster with queues."""
     folder = tmp_path_factory.mktemp("served")
     with closing(open_store(str(folder / "ganger.db"), create=True)) as store:
-        for name in (TREE, GANG, RACK):
+        for name in (TREE, GANG, RACK, CHANGED):
             with (INCIDENTS / f"{name}.jsonl").open("rb") as log:
                 import_log(store, name, log)
         clock = VirtualClock(0)

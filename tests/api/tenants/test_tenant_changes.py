@@ -11,7 +11,13 @@ from support.running.tokens import bearer, require_tokens
 
 GANG = "namespaces/lab/podgroups/nightly"
 WHY = f"{GANGER_V1}/{GANG}/why"
-VIEWS = (WHY, f"{GANGER_V1}/{GANG}/history?view=story", f"/ui/{GANG}")
+VIEWS = (
+    WHY,
+    f"{GANGER_V1}/{GANG}/history?view=story",
+    f"/ui/{GANG}",
+    f"{GANGER_V1}/changes?all=true",
+    "/ui/changes?all=true",
+)
 
 pytestmark = pytest.mark.slow
 
@@ -43,3 +49,16 @@ def test_tenant_does_not_learn_which_service_of_another_namespace_grew(api, tmp_
         assert "in another namespace got more Pods" in text, url
         for secret in ("zzteam", "zzpod", f"/log/{whole['position']}", "(position"):
             assert secret not in text, url
+    for url in (f"{GANGER_V1}/changes?position=", "/ui/changes/"):
+        assert api.client.get(f"{url}{whole['position']}", headers=bearer("ada")).status_code == 404
+
+
+def test_tenant_sees_only_its_own_victims_and_is_told_so(api, tmp_path):
+    cordoned = node("n1", gpu=8) | {"spec": {"unschedulable": True}}
+    submit_gang_after(api, tmp_path, [cordoned, pod("zzpod", namespace="zzteam", gpu=8)])
+    for url in (f"{GANGER_V1}/changes", f"{GANGER_V1}/changes?position=2", "/ui/changes", "/ui/changes/2"):
+        assert "zzteam/zzpod" in api.client.get(url, headers=bearer("root")).text, url
+        text = api.client.get(url, headers=bearer("ada")).text
+        assert "lab/nightly" in text, url
+        assert "only the jobs of the namespaces" in text, url
+        assert "zz" not in text, url

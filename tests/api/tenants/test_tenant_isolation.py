@@ -49,6 +49,7 @@ EVERY = rounds(7, full=1)
 
 VARIANTS = {
     "level": ["0&deadline=0", "2&deadline=0", "3&deadline=0"],
+    "all": ["true"],
     "wide": ["true"],
     "watch": ["true&resourceVersion=1"],
     "change": ["delete", "priority"],
@@ -146,6 +147,7 @@ def _filtered_pages(api: Api, past: int) -> set[str]:
                 or query.keys() >= {"by", "namespace"}
                 or query.get("level", ["3"]) != ["3"]
                 or ALIKE.search(link)
+                or (EVERY > 1 and link.startswith("/ui/log/"))  # another test reads the page of each event
             )
             if re.match(r"/ui[^.]*(\?|$)", link) and link not in urls and not (is_other_moment or is_variant):
                 urls.append(link)
@@ -174,6 +176,20 @@ def test_observed_cluster_routes_and_pages_leak_no_other_tenant_name(
     past = api.served.cluster.position * 3 // 4
     assert _filtered_routes(api, past) >= {"history", "log", "why"}
     assert _filtered_pages(api, past) >= {"/ui/pods", "/ui/nodes/n1"}
+
+
+@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.parametrize("system", ["kueue", "volcano", "simulated"])
+def test_no_page_of_an_event_leaks_names_of_another_tenant(api: Api, tmp_path: Path, system: str) -> None:
+    if system == "simulated":
+        simulate(api)
+    else:
+        observe(api, tmp_path, system)
+    secrets = secrets_of(api)
+    urls = [f"/ui/log/{each + 1}" for each in range(api.served.cluster.position)]
+    pages = [_request_no_leak(api, secrets, "GET", url).raise_for_status().text for url in urls]
+    assert {"that you may not see" in page for page in pages} == {True, False}
+    assert any(secrets.search(api.client.get(url, headers=ADMIN).text) for url in urls)
 
 
 @pytest.mark.slow

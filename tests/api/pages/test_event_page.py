@@ -1,0 +1,42 @@
+"""A position opens its event in words."""
+
+import pytest
+
+from ganger.domain.kube.kinds import NODE
+from support.objects.build import node, pod
+from support.pages.html_pages import Page
+
+pytestmark = pytest.mark.slow
+
+
+def text_of(api, position):
+    return Page(api.client.get(f"/ui/log/{position}").raise_for_status().text).text
+
+
+def test_fields_are_compared_with_the_version_before_of_the_same_object(api):
+    cluster = api.served.cluster
+    cluster.apply([node("n1", labels={"pool": "a"}), node("n2", labels={"pool": "x"})])
+    cluster.apply([node("n1", labels={"pool": "b"})])
+    cluster.delete([(NODE, "n1")], grace=0)
+    cluster.apply([node("n1", labels={"pool": "c"})])
+    assert "Node n1 went from pool=a to pool=b" in text_of(api, 3)
+    assert text_of(api, 3).endswith("field before after metadata.labels.pool a b")
+    assert "metadata.labels.pool b (absent)" in text_of(api, 4)
+    assert "no earlier version" in text_of(api, 5)
+    assert "metadata.labels.pool c" in text_of(api, 5)
+
+
+def test_position_in_a_history_leads_to_the_words_of_that_history(api):
+    api.served.cluster.apply([node("n1"), pod("a")])
+    api.settle()
+    assert "/ui/log/4" in Page(api.client.get("/ui/namespaces/default/pods/a").text).links
+    assert "Pod default/a: attempt 1: Scheduled" in text_of(api, 3)
+    assert "Pod default/a bound to n1" in text_of(api, 4)
+
+
+@pytest.mark.parametrize(("position", "code"), [("0", 410), ("9" * 30, 410), ("-1", 400), ("x", 400)])
+def test_position_without_an_event_gets_an_error_page(api, position, code):
+    api.served.cluster.apply([node("n1")])
+    reply = api.client.get(f"/ui/log/{position}")
+    assert reply.status_code == code
+    assert position in Page(reply.text).text

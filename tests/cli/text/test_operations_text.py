@@ -1,0 +1,67 @@
+"""The text of `ganger changes`, for an answer with every part."""
+
+import pytest
+from msgspec.structs import replace
+
+from ganger.cli.console import PIPE, Screen
+from ganger.cli.text.operations import render_operations
+from ganger.domain.describing.figures import LogMoment
+from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperation
+
+END = LogMoment(position=4000, time="2026-03-03T07:00:00Z")
+
+
+def jobs(harm, *keys):
+    return tuple(HurtJob(job=f"Job/{key}", harm=harm, at=END, cause="it fits nowhere") for key in keys)
+
+
+def operation(position, since, until, writer, summary, hurt):
+    times = {"since": f"2026-03-{since}:00Z", "until": f"2026-03-{until}:00Z"}
+    return ListedOperation(position=position, writer=writer, summary=summary, hurt=hurt, **times)
+
+
+ONCE = jobs(JobHarm.IF_SUBMITTED_AGAIN, "ads/once")
+SWEEP = jobs(JobHarm.CANNOT_START, *(f"vision/sweep-{number}" for number in range(9)))
+MIXED = (*ONCE, *jobs(JobHarm.NEXT_RUN, "nlp/dense"), *jobs(JobHarm.STOPPED, "nlp/wide", "nlp/tp"))
+CORDON = operation(3410, "03T03:10", "03T03:10", "mei", "node h100-02 was cordoned", MIXED)
+NIGHT = Changes(
+    since=LogMoment(position=800, time="2026-03-02T18:00:00Z"),
+    until=END,
+    any_hurt=True,
+    operations=(
+        operation(850, "02T19:00", "02T19:00", None, "PriorityClass low was deleted", ONCE),
+        operation(
+            912, "02T21:02", "02T21:20", "terraform", "8 nodes with pool=a100 were drained and deleted", SWEEP
+        ),
+        replace(CORDON, taken_back="2026-03-03T04:00:00Z"),
+    ),
+    other_operations=140,
+    earlier_operations=(operation(None, "01T09:00", "01T09:00", None, "a queue was updated", SWEEP[:1]),),
+    unexplained=jobs(JobHarm.CANNOT_START, "ads/typo"),
+    notes=("The record begins at 2026-03-01T08:00:00Z.",),
+)
+
+
+def text_of(answer, screen=PIPE):
+    return render_operations(answer, screen, "ganger changes POSITION").plain
+
+
+def test_golden_text_in_each_layout(golden):
+    screens = (Screen(130), Screen(80), Screen(50), PIPE)
+    golden("operations", "\n".join(f"# {screen}\n{text_of(NIGHT, screen)}\n" for screen in screens))
+
+
+@pytest.mark.parametrize("width", [40, 70, 80, 108, 200])
+def test_each_width_fits_and_loses_no_word(width):
+    text = text_of(NIGHT, Screen(width))
+    assert max(map(len, text.splitlines())) <= width
+    assert set(text.split()) | {"WHAT"} == set(text_of(NIGHT).split())
+
+
+@pytest.mark.parametrize("operations", [(), NIGHT.operations])
+def test_incomplete_answer_claims_nothing_without_saying_so(operations):
+    text = text_of(replace(NIGHT, operations=operations, unexamined=("A gap is open.",)), Screen(200))
+    (claim,) = (line for line in text.splitlines() if "no harm found" in line)
+    assert "but not all was examined" in claim
+    assert "No change explains" not in text
+    assert "Not examined: A gap is open." in text
