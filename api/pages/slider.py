@@ -65,14 +65,16 @@ def _timeline_template_values(
     usual = whole if gang is None else gang.window
     if page.position < head.position and "at" in page.chosen:
         usual = usual.extended_to(whole.clamp(page.moment.now))
-    if page.period is not None:
-        usual = possible.subwindow(page.period.begin, page.period.length)
-    elif page.marked_changes:
+    if page.marked_changes:
         oldest = parse_rfc3339(page.marked_changes[0].time)
         usual = usual.extended_to(whole.clamp(oldest - (usual.end - oldest) // 10))
         usual = usual.extended_to(parse_rfc3339(page.marked_changes[-1].time))
     chosen = _parse_time_window(cluster, page.chosen, whole, possible)
     window = chosen or usual
+    earliest = possible.begin if gang is None else gang.created  # before that, a gang has no page
+    if page.period is not None:
+        window = possible.subwindow(page.period.begin, page.period.length)
+        earliest = page.period.begin
     starts = column_start_times(window)
     times = [possible.clamp(each) for each in starts]
     moments = sample_cluster_at_times(cluster, times, starts.step)
@@ -81,14 +83,13 @@ def _timeline_template_values(
         return {"chart": None}
     chart = build_chart(starts, times, view.levels, view.resource)
     attempts = [] if gang is None else gang.attempts
-    created = possible.begin if gang is None else gang.created  # before that, a gang has no page
     return {
         "chart": chart._replace(shown=column_index_of_moment(chart, page.moment, moments[-1].position)),
         "is_one_moment": head.at == whole.begin,
         **view.template_values(),
-        "first": min(max((created - starts.start) // starts.step, 0), len(starts)),
+        "first": min(max((earliest - starts.start) // starts.step, 0), len(starts)),
         "targets": [
-            page.link_with_parameters({"at": format_url_time(max(each.time, created))})
+            page.link_with_parameters({"at": format_url_time(max(each.time, earliest))})
             for each in chart.columns
         ],
         "marks": list(attempt_marks(chart, attempts)),
@@ -168,4 +169,7 @@ def _pan_and_zoom_links(page: PageFrame, window: TimeWindow, whole: TimeWindow) 
 def _link_to_time_window(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> str:
     """Link to this page with another time range, left open-ended if it reaches the end of the log."""
     end = None if window.end == whole.end else format_url_time(window.end)
-    return page.link_with_parameters(_NO_WINDOW | {"from": format_url_time(window.begin), "to": end})
+    query = _NO_WINDOW | {"from": format_url_time(window.begin), "to": end}
+    if page.period is not None:
+        query["at"] = None  # the moment would cut the new period short
+    return page.link_with_parameters(query)

@@ -10,7 +10,7 @@ from typing import Any, Final
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 from jinja2 import Environment, PackageLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
-from markupsafe import Markup
+from markupsafe import Markup, escape
 
 from ganger.api.pages import formatting
 from ganger.api.pages.paging import paginate
@@ -41,6 +41,7 @@ _HEADERS = {
 """A page runs no inline script and loads nothing from other servers."""
 
 
+_POSITIONS = re.compile(r"\bpositions? \d+(?:, \d+)*(?=[);]| and |$)")
 _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
 
 
@@ -51,6 +52,18 @@ def _format_amount(quantity: str, resource: str) -> str:
 @pass_context
 def _subject_title(context: Context, subject: str) -> str:
     return str(context["names"].title(subject))
+
+
+@pass_context
+def _link_positions(context: Context, sentence: str) -> Markup:
+    """Link the positions that a sentence names to their events, if the user may read the log."""
+    if not context["may_read_events"]:
+        return escape(sentence)
+
+    def link(number: re.Match[str]) -> str:
+        return Markup('<a class="named" href="{}">{}</a>').format(context["now"].event(number[0]), number[0])
+
+    return Markup(_POSITIONS.sub(lambda found: re.sub(r"\d+", link, found[0]), escape(sentence)))
 
 
 def _event_summary_text(entry: HistoryEntry) -> str:
@@ -93,6 +106,7 @@ _environment.filters |= {
     "duration": format_duration,
     "name": formatting.display_name,
     "unit": formatting.resource_display_name,
+    "with_event_links": _link_positions,
     "with_gpus": formatting.shorten_gpu_amounts,
     "with_unit": formatting.amount_with_unit,
     "amount": _format_amount,

@@ -16,7 +16,7 @@ from ganger.api.schemas import openapi_responses
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import MAX_INT64, parse_optional_moment
 from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
-from ganger.history.times.moments import MOMENT_FORMS
+from ganger.history.times.moments import MOMENT_FORMS, as_start_of_period
 from ganger.why.operations.items import Changes
 from ganger.why.operations.listing import list_changes
 from ganger.worker.cluster import Cluster
@@ -38,9 +38,10 @@ class ChangesQuery(BaseModel):
 
     def answer(self, request: Request, cluster: Cluster, deadline: float | None) -> Changes:
         """Return what the request's user may see. Raises BadRequest, Expired or NotFound."""
+        since = parse_optional_moment(cluster, "since", self.since, may_precede=True)
         answer = list_changes(
             cluster,
-            parse_optional_moment(cluster, "since", self.since, may_precede=True),
+            as_start_of_period(cluster, self.since, since),
             parse_optional_moment(cluster, "until", self.until),
             position=self.position,
             with_harmless=self.all,

@@ -11,6 +11,7 @@ from ganger.domain.describing.figures import format_subject
 from ganger.domain.describing.writers import writer_of
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, FieldChange
 from ganger.domain.findings.edits import Manifest
+from ganger.domain.kube.kinds import NODE
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.history import to_history_entries
@@ -86,6 +87,8 @@ def _subject_of(kind: str, key: str) -> str:
 def _find_version_before(cluster: Cluster, content: _Content, position: int) -> StoredEvent | None:
     """Return the last event with the object's manifest; None if the object is new, or that was pruned."""
     for stored in cluster.log.history(content.subject, until=position - 1, newest_first=True):
+        if content.kind == NODE.name and not stored.type.startswith(NODE.name):
+            continue  # most events of a node are about its Pods
         older = _content_after(_decode(stored).payload)
         if older is not None and (older.kind, older.subject) == (content.kind, content.subject):
             return None if older.manifest is None else stored

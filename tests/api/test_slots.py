@@ -41,6 +41,8 @@ LONG = [
     ("GET", "/ui/decisions"),
     ("GET", f"{GANGER_V1}/rejections?explain=true"),
     ("GET", "/ui/report"),
+    ("GET", "/ui/changes"),
+    ("GET", f"{GANGER_V1}/changes"),
     ("GET", "/ui/nodes/n"),
     ("GET", "/ui/namespaces/default/pods/p"),
 ]

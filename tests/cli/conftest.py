@@ -1,3 +1,4 @@
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,6 +14,16 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name in SETTINGS:
         monkeypatch.delenv(name, raising=False)
     return tmp_path
+
+
+@pytest.fixture
+def zone(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """The zone of this process: UTC, or the fixture's parameter."""
+    with monkeypatch.context() as patch:
+        patch.setenv("TZ", getattr(request, "param", "UTC"))
+        time.tzset()
+        yield
+    time.tzset()
 
 
 @pytest.fixture

@@ -1,7 +1,5 @@
 """Times as people write them, in the zone of the machine."""
 
-import time
-from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -16,16 +14,6 @@ from support.commands.serving import serving
 
 INCIDENT = str(Path(__file__).parents[2] / "examples" / "incidents" / "too-few-gpus.jsonl")
 NOW = datetime(2026, 12, 17, 13, 20, tzinfo=UTC)
-
-
-@pytest.fixture
-def zone(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """The zone of this process."""
-    with monkeypatch.context() as patch:
-        patch.setenv("TZ", request.param)
-        time.tzset()
-        yield
-    time.tzset()
 
 
 @pytest.mark.parametrize(

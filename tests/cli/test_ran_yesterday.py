@@ -88,6 +88,7 @@ def test_page_has_the_change_and_a_mark_that_links_to_its_event(served, query):
     html = served.client.get(f"/ui/{GANG}{query}").text
     assert f"by mei: {WORDS}" in Page(html).text.partition("Would help")[0]
     (link,) = re.findall(rf'<a href="([^"]+)" aria-label="[^"]*{WORDS}"', html)
+    assert f'href="{link}"' in html.partition('id="story"')[2].partition("</section>")[0]
     event = Page(served.client.get(link).text).text
     assert "by mei" in event
     assert "field before after metadata.labels.pool train serving" in event
@@ -122,6 +123,7 @@ def test_changes_has_one_answer_in_the_command_the_server_and_python(ganger, ser
         ("999", 2, "999"),
     ],
 )
+@pytest.mark.usefixtures("zone")
 def test_exit_code_of_changes(ganger, words, code, text):
     result = ganger("changes", *words.split(), "-f", str(LOG))
     assert result.code == code

@@ -16,7 +16,7 @@ from ganger.cli.targets import PeriodQuery
 
 @click.command()
 @click.argument("position", type=options.WholeNumber(1), required=False)
-@click.option("--since", type=MomentParam(), help="Start at this time (18:00), age (7d) or position.")
+@click.option("--since", type=MomentParam(), help="Start at this time (18:00) or age, or after a position.")
 @click.option("--until", type=MomentParam(), help="End at this time, age or position.")
 @click.option("--all", "with_harmless", is_flag=True, help="Also list the changes without a victim.")
 @click.option("-A", "--all-namespaces", is_flag=True, expose_value=False, help="This is the default.")

@@ -140,6 +140,7 @@ class LocalQuestions:
         self, period: PeriodQuery, *, position: int | None, with_harmless: bool, deadline: float | None
     ) -> "Changes":
         """Return the operations of a period, or the operation at `position`. Shows progress on a terminal."""
+        from ganger.history.times.moments import as_start_of_period
         from ganger.why.operations.listing import list_changes
 
         since = parse_moment_option(self.cluster, period.since, "--since", may_precede=True)
@@ -147,7 +148,7 @@ class LocalQuestions:
         with progress_bar("reading the changes") as bar:
             return list_changes(
                 self.cluster,
-                since,
+                as_start_of_period(self.cluster, period.since, since),
                 until,
                 position=position,
                 with_harmless=with_harmless,

@@ -67,6 +67,13 @@ def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) ->
     return Moment(position, now)
 
 
+def as_start_of_period(cluster: Cluster, text: str | None, moment: Moment | None) -> Moment | None:
+    """Move `moment` before the events of its very time, unless its `text` is a position."""
+    if text is None or moment is None or text.isdecimal():
+        return moment
+    return Moment(cluster.log.position_at(moment.now - 1), moment.now)
+
+
 def is_position_time_or_age(text: str) -> bool:
     try:
         parse_rfc3339(text)

@@ -82,10 +82,10 @@ class ChangesWording:
         self._zone = zone
 
     def period(self) -> str:
-        """Return `from 1 Jan 18:00 to 2 Jan 07:30 UTC`."""
+        """Return `1 Jan 18:00 to 2 Jan 07:30 UTC`."""
         since = self._parse(self._answer.since.time)
         until = self._parse(self._answer.until.time)
-        return f"from {_with_day(since)} to {_with_day(until)} {until:%Z}"
+        return f"{_with_day(since)} to {_with_day(until)} {until:%Z}"
 
     def headline(self) -> str:
         """Say how many operations of the period have hurt how many jobs."""
@@ -101,7 +101,7 @@ class ChangesWording:
             result = f"no harm found in {count_noun(count, 'change')}"
         else:
             result = "no change found"
-        return f"Changes {self.period()}: {self._qualified(result)}."
+        return f"From {self.period()}: {self._qualified(result)}."
 
     def when(self, operation: ListedOperation) -> str:
         """Return `21:02-21:20`, or only one time if the operation ended in the same minute."""

@@ -69,6 +69,7 @@ def _same_moment(link: str, start: str) -> bool:
     is_page = "/ui" in urlsplit(link).path and not link.endswith((".css", ".svg", "/ui/clusters"))
     return (
         is_page
+        and "/ui/log/" not in link  # an event has its own moment
         and asked.get("at") == meant.get("at")
         and not asked.keys() & {"level", "from", "resource", "change", "sort", "cause"}
     )

@@ -105,6 +105,8 @@ def _urls_without_object(api, past):
     queries = ("diff?since=1", f"diff?since={past}", f"quota?at={past}", "log?limit=1000", "report?by=queue")
     yield from (f"{GANGER_V1}/{each}" for each in queries)
     yield from ("/ui", "/ui/quota", "/ui/report", "/ui/why", "/ui/decisions", "/ui/find?object=queue")
+    yield from (f"{GANGER_V1}/changes?all=true", "/ui/changes?all=true")
+    yield from (f"/ui/log/{each + 1}" for each in range(past, api.served.cluster.position))
 
 
 def _leaks(api, urls):

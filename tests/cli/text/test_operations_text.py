@@ -46,6 +46,13 @@ def text_of(answer, screen=PIPE):
     return render_operations(answer, screen, "ganger changes POSITION").plain
 
 
+@pytest.mark.parametrize("zone", ["JST-9"], indirect=True)
+def test_times_are_in_the_zone_in_which_since_is_read(zone):
+    assert "From 3 Mar 03:00 to 3 Mar 16:00 JST" in text_of(NIGHT)
+    assert "06:02-06:20" in text_of(NIGHT)
+
+
+@pytest.mark.usefixtures("zone")
 def test_golden_text_in_each_layout(golden):
     screens = (Screen(130), Screen(80), Screen(50), PIPE)
     golden("operations", "\n".join(f"# {screen}\n{text_of(NIGHT, screen)}\n" for screen in screens))
