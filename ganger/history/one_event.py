@@ -6,6 +6,7 @@ from typing import NamedTuple
 import msgspec
 
 from ganger.domain.admission.configuration.write import dump_configuration
+from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.describing.field_changes import changed_fields
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.describing.writers import writer_of
@@ -14,6 +15,7 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.history.history import to_history_entries
 from ganger.history.updates import version_in
 from ganger.store.chain import StoredEvent
@@ -103,6 +105,8 @@ def _compare(before: _Content | None, after: _Content) -> list[FieldChange]:
 def _summarize(cluster: Cluster, stored: StoredEvent, earlier: StoredEvent | None) -> tuple[str, str | None]:
     """Return the event's line in a history, with the name of its object, and its writer."""
     payload = _decode(stored).payload
+    if isinstance(payload, ev.ObjectGone) and payload.kind in REPORT_KINDS:
+        return summarize_event(payload, ""), None
     subject = ""  # a line names every object but the subject of its history
     lead = ""
     if isinstance(payload, ev.GroupAttempted | ev.Advised):
@@ -114,4 +118,5 @@ def _summarize(cluster: Cluster, stored: StoredEvent, earlier: StoredEvent | Non
     for entry in to_history_entries(events, subject, cluster.event):
         if entry.position == stored.position:
             return lead + entry.summary, entry.writer
-    return "The object was updated, in parts that this page does not compare or show", None
+    name = format_subject(subject or ev.subjects_of_event(payload)[0])
+    return f"{name} was updated, but only in its status or in other parts that are not compared", None
