@@ -3,7 +3,7 @@
 A dump can leave some out, and a recording or an audit log can begin after they were created.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.kinds import NODE, POD
@@ -97,7 +97,7 @@ def deleted_nodes_with_pods(cluster: Cluster, state: State) -> set[str]:
     if not state.node_records:
         return {name for name in missing if was_ever_in_log(cluster, state, f"{NODE.name}/{name}")}
     if is_snapshot_without_history(state) and _has_listed_from_server(state):
-        return {name for name in missing if not _is_node_unparsable(cluster, state, name)}
+        return {name for name in missing if not _unparsable_nodes(cluster, state, [name])}
     return missing.difference(_unread_nodes_with_pods(cluster, state))
 
 
@@ -105,8 +105,10 @@ def _missing_nodes_with_pods(state: State) -> set[str]:
     return {str(pod.node) for pod in state.bound_pods()} - state.node_records.keys()
 
 
-def _is_node_unparsable(cluster: Cluster, state: State, node: str) -> bool:
-    return any(cluster.log.history(f"{NotUnderstood.__name__}/{node}", until=state.position))
+def _unparsable_nodes(cluster: Cluster, state: State, nodes: Iterable[str]) -> set[str]:
+    subjects = sorted(f"{NotUnderstood.__name__}/{node}" for node in nodes)
+    events = cluster.log.events_with_their_subject(subjects, until=state.position)
+    return {subject.partition("/")[2] for subject, _ in events}
 
 
 def _unread_nodes_with_pods(cluster: Cluster, state: State) -> Iterator[str]:
@@ -115,9 +117,9 @@ def _unread_nodes_with_pods(cluster: Cluster, state: State) -> Iterator[str]:
     A Pod can name a Node that does not exist. So if all Nodes were listed, only those that could not be
     parsed count.
     """
-    is_listed = (NODE.name, "") in state.listed
-    for name in _missing_nodes_with_pods(state):
-        if is_listed and not _is_node_unparsable(cluster, state, name):
-            continue
+    missing = set(_missing_nodes_with_pods(state))
+    if missing and (NODE.name, "") in state.listed:
+        missing = _unparsable_nodes(cluster, state, missing)
+    for name in missing:
         if not was_ever_in_log(cluster, state, f"{NODE.name}/{name}"):
             yield name

@@ -28,7 +28,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import kinds
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import Event, SchedulerConfigured
+from ganger.domain.log.events import Event, NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE, KAI_QUEUE, KAI_TOPOLOGY, VOLCANO_QUEUE
@@ -340,18 +340,18 @@ def _can_stop_a_job(change: Change) -> bool:
     return True
 
 
+def may_hide_changes(gap: NotWatched, now: int) -> bool:
+    """Whether changes of a gap were lost, or are still unknown at `now`."""
+    is_missing = gap.lost or gap.until is None or gap.until > now
+    return is_missing and gap.cause not in ("listing", "notServed") and not _RESOURCES.isdisjoint(gap.kinds)
+
+
 def limits_of(week: RecentVersions, now: int) -> Iterator[str]:
     """Yield a clause for a prune, and one for the gaps in which changes were lost or are still unknown."""
     if week.begins > week.since and week.log.position_before_start():
         yield f"the log has no events before {rfc3339(week.begins)}"
     # Every recording ends in a gap, so the last second is left out.
-    gaps = [
-        gap
-        for _, gap in gaps_between(week.log, week.begins, now - SECOND)
-        if (gap.lost or gap.until is None or gap.until > now)
-        and gap.cause not in ("listing", "notServed")
-        and _RESOURCES.intersection(gap.kinds)
-    ]
+    gaps = [gap for _, gap in gaps_between(week.log, week.begins, now - SECOND) if may_hide_changes(gap, now)]
     if gaps:
         last = gaps[-1]
         count = "a gap" if len(gaps) == 1 else f"{len(gaps)} gaps, the last"

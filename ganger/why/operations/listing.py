@@ -26,7 +26,7 @@ from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperati
 from ganger.why.operations.next_runs import blocked_next_runs
 from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.why.operations.stopped_jobs import stopped_jobs
-from ganger.why.operations.stuck_jobs import jobs_stuck_at_end, jobs_stuck_earlier
+from ganger.why.operations.stuck_jobs import StuckJobs
 from ganger.why.operations.victims import HarmSearch, OnProgress, Victim
 from ganger.worker.cluster import Cluster
 
@@ -48,7 +48,7 @@ class _Account:
     def is_in(self, period: Period) -> bool:
         """A drain belongs to its cordon, so an operation lasts until the last stop that it has caused."""
         has_stopped = any(harm is JobHarm.STOPPED for _, harm in self.victims)
-        return has_stopped or _has_change_in(self.operation, period)
+        return has_stopped or period.has_change_of(self.operation)
 
 
 def list_changes(
@@ -125,8 +125,8 @@ def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operatio
 
 def _find_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> Iterator[Victim]:
     """Yield the present harm first, so that a deadline takes what matters least."""
-    stuck = list(jobs_stuck_at_end(period, search))
-    yield from stuck
+    stuck = StuckJobs(period, operations, search)
+    yield from stuck.at_end()
     end = period.end
     try:
         since = min(period.since.now, end.now - WEEK_US)
@@ -137,8 +137,7 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
     rows = [row for row in projection.jobs if search.sees(row.ref.subject)]
     yield from stopped_jobs(period, rows, operations, search)
     yield from _next_runs(period, rows, search)
-    recent = [each for each in operations if _has_change_in(each, period)]
-    yield from jobs_stuck_earlier(period, rows, recent, stuck, search)
+    yield from stuck.earlier(rows)
 
 
 def _next_runs(period: Period, rows: Sequence[JobRow], search: HarmSearch) -> Iterator[Victim]:
@@ -170,10 +169,6 @@ def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> 
         for operation in victim.operations:
             account_of(operation).add(victim)
     return sorted(accounts, key=lambda each: each.operation.changes[0].position)
-
-
-def _has_change_in(operation: Operation, period: Period) -> bool:
-    return operation.changes[-1].position > period.since.position
 
 
 def _has_change_at(operation: Operation, position: int) -> bool:

@@ -5,9 +5,11 @@ from typing import Final, NamedTuple
 
 from ganger.domain.describing.event_summaries import describe_watch_gap
 from ganger.domain.errors import BadRequest
+from ganger.domain.findings.changes import Operation
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import NotWatched
 from ganger.history.gaps import describe_gaps, describe_gaps_at, gaps_between
+from ganger.history.lasting_changes import may_hide_changes
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment, log_start_time
@@ -29,6 +31,9 @@ class Period(NamedTuple):
     @property
     def until(self) -> Moment:
         return Moment(self.end.state.position, self.end.now)
+
+    def has_change_of(self, operation: Operation) -> bool:
+        return operation.changes[-1].position > self.since.position
 
 
 def case_at_end(cluster: Cluster, until: Moment | None) -> Case:
@@ -87,8 +92,3 @@ def _gaps_in(period: Period) -> list[NotWatched]:
     """Every recording ends in a gap, so the last second is left out."""
     logged = gaps_between(period.end.cluster.log, period.since.now, period.end.now - SECOND)
     return [each.gap for each in logged]
-
-
-def may_hide_changes(gap: NotWatched, now: int) -> bool:
-    is_missing = gap.lost or gap.until is None or gap.until > now
-    return is_missing and gap.cause not in ("listing", "notServed")

@@ -79,16 +79,16 @@ class _Suspects:
             (abs(change.at - stop.at), operation)
             for node in dict.fromkeys((stop.node, ""))
             for change, operation in self._by_node[node]
-            if _was_in_effect(change, operation, stop)
+            if _was_in_effect(change, stop)
             and (rule(change, stop) or _made_pod_that_preempted(change, stop, end))
         ]
         return min(fitting, key=lambda each: each[0])[1] if fitting else None
 
 
-def _was_in_effect(change: Change, operation: Operation, stop: Stop) -> bool:
+def _was_in_effect(change: Change, stop: Stop) -> bool:
     """Nodes and Pods have their own watches, so a change can reach the log just after its effect."""
     has_begun = change.position <= stop.position or change.at <= stop.at + _WATCH_SKEW_US
-    is_over = operation.taken_back is not None and operation.taken_back < stop.at - _WATCH_SKEW_US
+    is_over = change.taken_back is not None and change.taken_back < stop.at - _WATCH_SKEW_US
     return has_begun and not is_over
 
 

@@ -14,10 +14,11 @@ from ganger.domain.findings.changes import Action, Blame, Change, Operation
 from ganger.domain.findings.finding import Outlook, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs
+from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
 from ganger.why.answer.concluding import shown_findings_and_prospect
@@ -51,67 +52,84 @@ class _Test(NamedTuple):
     changes: Sequence[Change] = ()
 
 
-def jobs_stuck_at_end(period: Period, search: HarmSearch) -> Iterator[Victim]:
-    end = period.end
-    many = ManyJobs(end.cluster, end.state, end.now)
-    jobs = [job for job in all_jobs(end.cluster, end.state, None) if search.sees(job.subject)]
-    for job in search.until_deadline("present jobs", jobs):
-        if victim := _victim_if_stuck(many, job, JobHarm.CANNOT_START, search):
-            yield victim._replace(first_remedy=partial(first_remedy_of, end, job))
+class StuckJobs:
+    """Finds the stuck jobs of a period. `at_end` comes first, since it spares `earlier` most searches."""
+
+    def __init__(self, period: Period, operations: Sequence[Operation], search: HarmSearch) -> None:
+        self._period = period
+        self._search = search
+        self._recent = [each for each in operations if period.has_change_of(each)]
+        self._taken_back = {
+            change.identity: each.taken_back for each in operations for change in each.changes
+        }
+        self._found: defaultdict[Ref, list[Victim]] = defaultdict(list)
+
+    def at_end(self) -> Iterator[Victim]:
+        end = self._period.end
+        many = ManyJobs(end.cluster, end.state, end.now, common=end.common)
+        jobs = [job for job in all_jobs(end.cluster, end.state, None) if self._search.sees(job.subject)]
+        for job in self._search.until_deadline("present jobs", jobs):
+            if victim := self._new_victim(many, job, JobHarm.CANNOT_START):
+                yield victim._replace(first_remedy=partial(_first_remedy_of, end, job))
+
+    def earlier(self, rows: Iterable[JobRow]) -> Iterator[Victim]:
+        period = self._period
+        tests = [
+            test
+            for row in rows
+            for begin, end in _waits_of(row, period)
+            for test in _tests_of_wait(row.ref, begin, end, self._recent)
+            if end < period.end.now or not self._is_explained_from(row.ref, test.latest)
+        ]
+        cluster = period.end.cluster
+        state: State | None = None
+        for now, due in self._search.until_deadline("moments at which jobs waited", _by_shared_time(tests)):
+            position = min(cluster.log.position_at(now), period.until.position)
+            state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
+            many = ManyJobs(cluster, state, now)
+            for job in dict.fromkeys(test.job for test in due if _is_needed(test, many.case_of(test.job))):
+                if victim := self._new_victim(many, job, JobHarm.COULD_NOT_START):
+                    yield victim
+
+    def _is_explained_from(self, job: Ref, time: int) -> bool:
+        """Whether the operations that block a job at the end were complete at `time`."""
+        ends = [each.changes[-1].at for victim in self._found[job] for each in victim.operations]
+        return bool(ends) and max(ends) <= time
+
+    def _new_victim(self, many: ManyJobs, job: Ref, harm: JobHarm) -> Victim | None:
+        """Return the job if it is stuck, unless an earlier search has found the same cause and operations."""
+        with self._search.examining(job):
+            case = many.case_of(job)
+            if is_counted_by_its_jobs(case) or is_obviously_running(case):
+                return None
+            case, findings = many.run_checks(case)
+            shown, prospect = shown_findings_and_prospect(case, findings)
+            if prospect is None or prospect.outlook is not Outlook.STUCK:
+                return None
+            cause = shown[0].summary
+            if any(each.cause == cause and self._holds_at(each, case.now) for each in self._found[job]):
+                return None
+            blame = _blame_once_for_equal_jobs(case, self._search) if prospect.needs_repair else Blame()
+            if CUT_SHORT in blame.limits:
+                self._search.note_doubts(job, [CUT_SHORT])
+                return None
+            self._found[job].append(
+                Victim(job, harm, Moment(case.state.position, case.now), cause, blame.operations)
+            )
+            return self._found[job][-1]
+        return None
+
+    def _holds_at(self, victim: Victim, time: int) -> bool:
+        """Whether the victim's operations are in effect at `time`. That none was found holds for a day."""
+        if not victim.operations:
+            return abs(time - victim.at.now) <= DAY
+        firsts = (each.changes[0] for each in victim.operations)
+        return all(each.at <= time < (self._taken_back.get(each.identity) or LATEST) for each in firsts)
 
 
-def first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
+def _first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
     """Return the first remedy that `why` gives for a job."""
     return next(iter(job_conclusions(Case(end.cluster, end.state, end.now, job), budget).remedies), None)
-
-
-def jobs_stuck_earlier(
-    period: Period,
-    rows: Iterable[JobRow],
-    operations: Sequence[Operation],
-    still_stuck: Iterable[Victim],
-    search: HarmSearch,
-) -> Iterator[Victim]:
-    """Yield the jobs that an operation kept from starting, unless the test at the end has shown that."""
-    explained_since = {
-        victim.job: max(each.changes[-1].at for each in victim.operations)
-        for victim in still_stuck
-        if victim.operations
-    }
-    tests = [
-        test
-        for row in rows
-        for begin, end in _waits_of(row, period)
-        for test in _tests_of_wait(row.ref, begin, end, operations)
-        if end < period.end.now or test.latest < explained_since.get(row.ref, end)
-    ]
-    cluster = period.end.cluster
-    state: State | None = None
-    for now, due in search.until_deadline("moments at which jobs waited", _by_shared_time(tests)):
-        position = min(cluster.log.position_at(now), period.until.position)
-        state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
-        many = ManyJobs(cluster, state, now)
-        for job in dict.fromkeys(test.job for test in due if _is_needed(test, many.case_of(test.job))):
-            victim = _victim_if_stuck(many, job, JobHarm.COULD_NOT_START, search)
-            if victim is not None and victim.operations:
-                yield victim
-
-
-def _victim_if_stuck(many: ManyJobs, job: Ref, harm: JobHarm, search: HarmSearch) -> Victim | None:
-    with search.examining(job):
-        case = many.case_of(job)
-        if is_counted_by_its_jobs(case) or is_obviously_running(case):
-            return None
-        case, findings = many.run_checks(case)
-        shown, prospect = shown_findings_and_prospect(case, findings)
-        if prospect is None or prospect.outlook is not Outlook.STUCK:
-            return None
-        blame = _blame_once_for_equal_jobs(case, search) if prospect.needs_repair else Blame()
-        if CUT_SHORT in blame.limits:
-            search.note_doubts(job, [CUT_SHORT])
-            return None
-        return Victim(job, harm, Moment(case.state.position, case.now), shown[0].summary, blame.operations)
-    return None
 
 
 def _blame_once_for_equal_jobs(case: Case, search: HarmSearch) -> Blame:
@@ -147,8 +165,11 @@ def _tests_of_wait(job: Ref, begin: int, end: int, operations: Sequence[Operatio
     if any(each.changes[0].at <= begin < (each.taken_back or end) for each in operations):
         yield _test_between(job, begin, end)
     for operation in operations:
-        if changes := [change for change in operation.changes if begin < change.at < end]:
-            over = min(operation.taken_back or end, end)
+        by_end = defaultdict(list)
+        for change in operation.changes:
+            if begin < change.at < end:
+                by_end[min(change.taken_back or end, end)].append(change)
+        for over, changes in by_end.items():
             yield _test_between(job, changes[-1].at, over)._replace(changes=changes)
 
 
@@ -181,7 +202,7 @@ def _is_needed(test: _Test, case: Case) -> bool:
 def _may_block(change: Change, case: Case) -> bool:
     """Return False for the frequent changes that need no test, such as a label that nothing names."""
     if change.kind != NODE.name:
-        return bool(change.pods) or change.ref.namespace in ("", case.ref.namespace)
+        return change.action is Action.GREW or change.ref.namespace in ("", case.ref.namespace)
     match change.fields[0].path if change.fields else ():
         case ("metadata", "labels" | "annotations", str(key)):
             return case.state.has_claims(case.job.pods) or canonical_json(key) in case.cached(_rules_of_job)

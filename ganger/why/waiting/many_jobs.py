@@ -39,10 +39,18 @@ from ganger.worker.cluster import Cluster
 class ManyJobs:
     """Builds the Cases of many jobs on one unchanging State. `for_headlines`: see SharedStateCopy."""
 
-    def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        state: State,
+        now: int,
+        *,
+        for_headlines: bool = False,
+        common: dict[object, object] | None = None,
+    ) -> None:
         self._cluster, self._state, self._now = cluster, state, now
         self._shared = SharedStateCopy(cluster, state, now, for_headlines=for_headlines)
-        self._common: dict[object, object] = {}
+        self._common = {} if common is None else common
 
     def case_of(self, ref: Ref) -> Case:
         return Case(self._cluster, self._state, self._now, ref, shared=self._shared, common=self._common)
