@@ -17,6 +17,7 @@ from ganger.history.times.moments import Moment, log_start_time
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import skipping_damage
+from ganger.why.answer.concluding import main_detail_of
 from ganger.why.answer.shown_changes import render_operation
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.blame.operations import operations_since
@@ -146,8 +147,10 @@ def _next_runs(period: Period, rows: Sequence[JobRow], search: HarmSearch) -> It
     search.sentences += runs.unexamined
     for run in runs.blocked:
         harm = JobHarm.IF_SUBMITTED_AGAIN if run.ran_once else JobHarm.NEXT_RUN
-        cause = run.cause.summary
-        yield Victim(run.job, harm, period.until, cause, run.blame.operations, run.first_remedy)
+        detail = main_detail_of(run.cause)
+        yield Victim(
+            run.job, harm, period.until, run.cause.summary, run.blame.operations, run.first_remedy, detail
+        )
 
 
 def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> list[_Account]:
@@ -220,7 +223,7 @@ def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = Fa
         job=victim.job.subject,
         harm=victim.harm,
         at=_render_moment(victim.at),
-        cause=audience.render(victim.cause),
+        cause="; ".join(audience.render(each) for each in (victim.cause, victim.detail) if each),
         remedy=None if remedy is None else render_remedies([remedy], audience)[0],
     )
 

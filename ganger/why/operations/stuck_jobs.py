@@ -21,7 +21,7 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
-from ganger.why.answer.concluding import shown_findings_and_prospect
+from ganger.why.answer.concluding import main_detail_of, shown_findings_and_prospect
 from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case
@@ -113,10 +113,10 @@ class StuckJobs:
             if CUT_SHORT in blame.limits:
                 self._search.note_doubts(job, [CUT_SHORT])
                 return None
-            self._found[job].append(
-                Victim(job, harm, Moment(case.state.position, case.now), cause, blame.operations)
-            )
-            return self._found[job][-1]
+            at = Moment(case.state.position, case.now)
+            victim = Victim(job, harm, at, cause, blame.operations, detail=main_detail_of(shown[0]))
+            self._found[job].append(victim)
+            return victim
         return None
 
     def _holds_at(self, victim: Victim, time: int) -> bool:

@@ -29,6 +29,7 @@ class Victim(NamedTuple):
     cause: Phrase
     operations: tuple[Operation, ...]
     first_remedy: Callable[[SearchBudget], Remedy | None] | None = None
+    detail: Phrase = ()
 
 
 class HarmSearch:

@@ -6,8 +6,6 @@ from typing import Final, NamedTuple
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
-from ganger.domain.findings.shortage import NodeShortage
-from ganger.domain.findings.shortage_words import main_obstacle
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod
@@ -17,7 +15,7 @@ from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.rejection_items import RejectionCause
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.why.answer.concluding import shown_findings_and_prospect
+from ganger.why.answer.concluding import main_detail_of, shown_findings_and_prospect
 from ganger.why.answer.outlook import with_holders_of_shortages
 from ganger.why.bounded_store import BoundedStore
 from ganger.why.case.case import Case
@@ -198,14 +196,7 @@ def _to_examination(
         code=cause.code,
         outlook=outlook,
         summary=cause.summary,
-        detail=_detail_of(cause),
+        detail=main_detail_of(cause),
         needs_change=cause.needs_change,
         cause_key=(key_of_cause(cause), outlook),
     )
-
-
-def _detail_of(cause: Finding) -> Phrase:
-    """Return the one fact that the summary lacks most. A lack of capacity often needs none."""
-    if cause.summary not in cause.facts:
-        return cause.first_fact
-    return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
