@@ -63,6 +63,8 @@ def expected_exit_code(command, shown):
     """Each `whatif` of the manual affects a job, and each `why` is about a job that waits or is Scheduled."""
     if "    error: " in shown:
         return 2
+    if command.startswith("ganger changes "):
+        return int(" hurt " in shown)
     ends_with_question = re.search(r"ganger (why|whatif) [^|;&]*$", command)
     return 1 if ends_with_question and " is Scheduled" not in shown else 0
 
