@@ -47,14 +47,18 @@ _NOISE: Final[Mapping[object, tuple[str, ...]]] = {
 
 def changed_fields(kind: str, before: Mapping[str, Any], after: Mapping[str, Any]) -> list[FieldChange]:
     """Return the fields that differ, without bookkeeping and the counters of a status."""
-    return list(_differences((), _compared_fields(kind, before), _compared_fields(kind, after)))
+    old = _compared_fields(kind, before)
+    new = _compared_fields(kind, after)
+    if old == new:  # most versions of a quota differ only in its usage
+        return []
+    return list(_differences((), _without_noise("", old), _without_noise("", new)))
 
 
-def _compared_fields(kind: str, manifest: Mapping[str, Any]) -> Any:
+def _compared_fields(kind: str, manifest: Mapping[str, Any]) -> Manifest:
     compared = {name: value for name, value in manifest.items() if name not in _UNCOMPARED_PARTS}
     for part, names in (("metadata", _COMPARED_METADATA), ("status", _COMPARED_STATUS.get(kind, ()))):
         compared[part] = {name: _part_at(manifest.get(part), name) for name in names}
-    return _without_noise("", compared)
+    return compared
 
 
 def _without_noise(name: str, value: Any) -> Any:
