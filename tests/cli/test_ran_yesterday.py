@@ -10,6 +10,7 @@ import pytest
 from examples.incidents.make import MIDNIGHT, Day, node, ran_yesterday
 from ganger import open as open_cluster
 from ganger.store.engine import open_store
+from ganger.testing import manifests
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.commands.agent import in_process
@@ -35,6 +36,13 @@ CHANGE = {
     "after": "serving",
     "text": WORDS,
 }
+OPERATION = {
+    "position": POSITION,
+    "since": CHANGE["time"],
+    "until": CHANGE["time"],
+    "writer": "mei",
+    "events": 1,
+}
 STORY_LINE = f"changed at 2026-03-02T14:00:00Z, by mei: {WORDS} (position {POSITION})"
 
 
@@ -45,7 +53,9 @@ def served(tmp_path_factory):
 
 
 def test_rest_has_the_change_only_after_a_search(served):
-    assert served.get(f"{GANGER_V1}/{GANG}/why")["changes"] == [CHANGE | {"summary": WORDS}]
+    assert served.get(f"{GANGER_V1}/{GANG}/why")["changes"] == [
+        CHANGE | {"summary": WORDS, "operation": OPERATION}
+    ]
     assert "changes" not in served.get(f"{GANGER_V1}/{GANG}/why?deadline=0")
 
 
@@ -81,6 +91,28 @@ def test_story_names_the_change_after_it_was_undone_and_the_gang_has_started(gan
         day.at("23:20")
     story = " ".join(ganger.out("history", "podgroup/nightly", "-n", "lab", "--story").split())
     assert "it started" in story.partition(STORY_LINE)[2]
+
+
+def test_page_and_story_name_the_whole_operation(ganger, folder):
+    path = str(folder / "ganger.db")
+    with closing(open_store(path, create=True)) as store:
+        clock = VirtualClock(MIDNIGHT)
+        cluster = Cluster.open(store, "default", clock=clock)
+        for pool in ("train", "serving"):
+            first = cluster.position + 1
+            cluster.apply([manifests.node(f"n{number}", labels={"pool": pool}) for number in range(3)])
+        member = manifests.pod("p", group="g", nodeSelector={"pool": "train"})
+        day = Day(cluster, clock)
+        day.apply(manifests.group("g", 1), member)
+        day.at("00:10")
+    words = "3 nodes went from pool=train to pool=serving: n[0-2]"
+    line = f"{words} (from position {first}; this job needs {first + 2} undone)"
+    (folder / "pool.jsonl").write_text(ganger.out("log", "export"))
+    with serving(folder, "-f", "pool.jsonl") as server:
+        page = Page(server.client.get("/ui/namespaces/default/podgroups/g").text)
+        story = server.get(f"{GANGER_V1}/namespaces/default/podgroups/g/history?view=story")
+    assert line in page.text.partition("Would help")[0]
+    assert any(each.endswith(line) for each in story["items"][-1]["lines"])
 
 
 @pytest.mark.parametrize("query", ["", "?at=2026-03-02T23:00:00Z"], ids=["now", "past"])
