@@ -4,6 +4,7 @@ A trial shows only the total: in it, a node that joined makes up for one that le
 worth of a label. So each change is first judged by what its own node offers the job.
 """
 
+from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
@@ -139,8 +140,6 @@ class _KindOfNewcomer(NamedTuple):
     barriers: frozenset[Taint]
 
     def is_as_good_as(self, node: NodeFacts, needs: _JobNeeds) -> bool:
-        if self.domains != needs.domains_of(node):
-            return False
         return Counter(dict(self.merits)) >= needs.merits_of_its_kind(node, dict(self.daemon_requests))
 
 
@@ -170,15 +169,18 @@ def _replacements(case: Case, needs: _JobNeeds, changes: Sequence[Change]) -> di
             requests = frozenset(taken[node.name].items())
             kind = _KindOfNewcomer(needs.domains_of(node), merits, requests, constant_barriers(change))
             newcomers[kind].append(change)
+    kinds_by_domains = defaultdict(list)
+    for kind in sorted(newcomers, key=lambda each: len(each.barriers)):
+        kinds_by_domains[kind.domains].append(kind)
     replacements = {}
     # The best nodes come first, so that a node which the job cannot use does not take their successors.
     for deletion in sorted(deletions, key=worth, reverse=True):
         node = node_facts(deletion.manifest or {})
         old_barriers = constant_barriers(deletion)
-        for kind in sorted(newcomers, key=lambda each: len(each.barriers)):
-            successor = next((each for each in newcomers[kind] if _may_replace(each, deletion)), None)
+        for kind in kinds_by_domains[needs.domains_of(node)]:
+            successor = _index_of_successor(newcomers[kind], deletion)
             if successor is not None and kind.is_as_good_as(node, needs):
-                newcomers[kind].remove(successor)
+                del newcomers[kind][successor]
                 replacements[node.name] = kind.barriers - old_barriers
                 break
     return replacements
@@ -189,6 +191,12 @@ def _daemon_requests_by_node(case: Case) -> dict[str | None, Counter[str]]:
     for pod in case.daemon_pods:
         taken[pod.node].update(requests_of(pod.spec.shape))
     return taken
+
+
+def _index_of_successor(oldest_first: Sequence[Change], deletion: Change) -> int | None:
+    first = bisect_left(oldest_first, deletion.at - _SURGE_US, key=lambda newcomer: newcomer.at)
+    indexes = range(first, len(oldest_first))
+    return next((index for index in indexes if _may_replace(oldest_first[index], deletion)), None)
 
 
 def _may_replace(newcomer: Change, deletion: Change) -> bool:

@@ -47,10 +47,12 @@ def select_new_values_remedy(case: Case, facts: Sequence[Change]) -> Remedy | No
 
 
 def _flavor_remedies(case: Case, values: _NewValues) -> Iterator[Remedy]:
-    """Yield a remedy for each ResourceFlavor that selects an old value. Kueue adds its labels to the job."""
-    if queued_workload(case) is None:
+    """Yield a remedy for each of the job's ResourceFlavors that selects an old value."""
+    if (queued := queued_workload(case)) is None:
         return
-    for flavor in case.objects(RESOURCE_FLAVOR):
+    assigned = {name for each in queued.admission.flavors.values() for name in each.values()}
+    names = sorted(assigned or {each.flavor for each in queued.admission.grades})
+    for flavor in filter(None, (case.get(RESOURCE_FLAVOR, name) for name in names)):
         labels = flavor.get("spec", {}).get("nodeLabels") or {}
         if used := {label: values[label] for label in labels.items() if label in values}:
             ref = Ref(RESOURCE_FLAVOR.kind.name, "", flavor["metadata"]["name"])

@@ -1,5 +1,7 @@
 """Which changes `why` blames, and how it offers to undo them. The job needs three whole nodes of its pool."""
 
+import json
+from copy import deepcopy
 from itertools import product
 
 import msgspec
@@ -12,7 +14,7 @@ from ganger.why.blame import search
 from ganger.why.question import search_budget, why_job
 from support.objects.job_objects import new_job, owned
 from support.questions.creating import spec_of, thing
-from support.running.observed import observed
+from support.running.observed import observed, recorded
 
 MORNING, NOON, EVENING = (f"2026-01-01T{hour:02}:00:00Z" for hour in (6, 12, 20))
 POD_SECURITY = "pod-security.kubernetes.io/enforce"
@@ -301,3 +303,16 @@ def test_label_that_reports_a_fact_is_not_set_back(ask, placement, labels, pods,
     assert answer.would_help[0].change.startswith(advice)
     assert answer.would_help[0].proved
     assert not any("labelNodes" in each.kind for each in answer.would_help)
+
+
+@pytest.mark.slow
+def test_flavor_selects_the_new_value(tmp_path):
+    watched = json.loads(json.dumps(recorded("kueue/admitted-but-no-room")).replace("accelerator", DRIVER))
+    watched = watched[:39]  # until the second node has joined
+    upgraded = [deepcopy(each) | {"type": "MODIFIED"} for each in watched if each["object"]["kind"] == "Node"]
+    for each in upgraded:
+        each["object"]["metadata"]["labels"][DRIVER] = "550"
+    job = next(each["object"]["metadata"] for each in watched if each["object"]["kind"] == "Job")
+    with observed(tmp_path, [*watched, *upgraded]) as cluster:
+        answer = why_job(cluster, Ref("Job", job["namespace"], "train"), budget=search_budget(None))
+    assert answer.would_help[0].change.startswith(f"select {DRIVER}=550 instead of h100 in ResourceFlavor")
