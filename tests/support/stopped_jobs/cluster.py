@@ -72,12 +72,13 @@ class PlayedCluster:
     def random_suffix(self, length=5):
         return "".join(self.random.choices("bcdfghjklmnpqrstvwxz2456789", k=length))
 
-    def create(self, kind, name, *, owner=None, labels=None, **fields):
+    def create(self, kind, name, *, owner=None, labels=None, metadata=None, **fields):
         manifest = thing(kind, name, **deepcopy(fields))
         manifest["metadata"] |= {
             "uid": str(UUID(int=self.random.getrandbits(128))),
             "creationTimestamp": timestamp(self.now),
             "labels": labels or {},
+            **(metadata or {}),
         }
         if owner:
             owned(manifest, owner)
@@ -129,10 +130,11 @@ class PlayedCluster:
             lastTimestamp=now,
         )
 
-    def add_node(self):
+    def add_node(self, labels=None, taints=()):
         name = f"node-{self.random_suffix()}"
         status = {"allocatable": {"cpu": "8", "memory": "64Gi", "nvidia.com/gpu": "8", "pods": "110"}}
-        self.nodes[name] = self.create("Node", name, namespace="", spec={}, status=status)
+        spec = {"taints": list(taints)} if taints else {}
+        self.nodes[name] = self.create("Node", name, namespace="", labels=labels, spec=spec, status=status)
         self.set_condition(self.nodes[name], "Ready", True, "KubeletReady")
 
     def node_of(self, pod):
@@ -149,7 +151,7 @@ class PlayedCluster:
     def bind_pod(self, pod, node):
         self.stage_condition(pod, "PodScheduled", True)
         self.update(pod, spec={"nodeName": node})
-        message = f"Successfully assigned team/{name_of(pod)} to {node}"
+        message = f"Successfully assigned {pod['metadata']['namespace']}/{name_of(pod)} to {node}"
         self.emit(pod, "default-scheduler", "Scheduled", message)
         pod["status"]["startTime"] = timestamp(self.now)
 

@@ -8,8 +8,7 @@ from pathlib import Path
 from shutil import copytree
 from tempfile import TemporaryDirectory
 
-from support.week.judge import COMMANDS
-from support.week.run import judge_week
+from support.week.run import ALL_COMMANDS, judge_week
 
 
 def seed_range(text):
@@ -22,16 +21,25 @@ def seed_range(text):
 def main():
     parser = argparse.ArgumentParser(prog="support.week", description=__doc__)
     parser.add_argument("--seeds", type=seed_range, default="0-3", help="a seed, or a range with both ends")
-    parser.add_argument("--only", choices=COMMANDS, action="append", help="judge only this; can be repeated")
+    parser.add_argument(
+        "--only", choices=ALL_COMMANDS, action="append", help="judge only this; can be repeated"
+    )
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the stores, as DIR/SEED/MOMENT.db")
     parser.add_argument("--all-jobs", action="store_true", help="also ask costly questions about each job")
+    parser.add_argument("--operations", action="store_true", help="play weeks of operations")
     options = parser.parse_args()
     gc.freeze()
     gc.set_threshold(50_000)  # as the command and the server do
     seeds_by_kind = defaultdict(list)
     for seed in options.seeds:
         with TemporaryDirectory() as folder:
-            for each in judge_week(seed, Path(folder), options.only or COMMANDS, all_jobs=options.all_jobs):
+            for each in judge_week(
+                seed,
+                Path(folder),
+                options.only or ALL_COMMANDS,
+                all_jobs=options.all_jobs,
+                of_operations=options.operations,
+            ):
                 print(each, flush=True)
                 seeds_by_kind[f"{each.command}, {each.fact.partition(' (')[0]}"].append(seed)
             if options.keep:

@@ -1,37 +1,107 @@
 """The nodes, kubelets and recorder of a week. They note the true times of each Pod."""
 
+from collections import defaultdict
 from contextlib import contextmanager
+from math import inf
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched
 from support.questions.creating import spec_of, thing
 from support.running.record_writing import seen
-from support.stopped_jobs.cluster import PlayedCluster, name_of, uid_of
-from support.week.truth import NEVER
+from support.stopped_jobs.cluster import PlayedCluster, name_of, timestamp, uid_of
+from support.week.truth import NEVER, Room
 
 NODE_COUNT = 6
 NODE_GPUS = 8
+NODE_MILLICORES = 8000
 GPU = "nvidia.com/gpu"
-DAEMON_SET = thing("DaemonSet", "meter", api="apps/v1")
+GPU_QUOTA = f"requests.{GPU}"
 MAX_LAG_S = 3
+CONTROLLERS = "kube-controller-manager"
 
 
-def gpus_of(pod):
-    return int(pod["spec"]["containers"][0]["resources"]["requests"].get(GPU, 0))
+def daemon_set_of(name, cpu, namespace="team", **fields):
+    """Return a DaemonSet. A log has only its Pods."""
+    spec = spec_of({"cpu": cpu}, restartPolicy="Always", tolerations=[{"operator": "Exists"}], **fields)
+    return thing("DaemonSet", name, api="apps/v1", namespace=namespace, spec={"template": {"spec": spec}})
+
+
+DAEMON_SET = daemon_set_of("meter", "100m")
+
+
+def requests_of(spec):
+    """Return the GPUs and the millicores of a Pod's spec."""
+    requests = spec["containers"][0]["resources"]["requests"]
+    return int(requests.get(GPU, 0)), int(requests.get("cpu", "0m").removesuffix("m"))
+
+
+def is_active(pod):
+    return pod["status"]["phase"] in ("Pending", "Running")
+
+
+def subject_of(manifest):
+    return "/".join(
+        filter(None, (manifest["kind"], manifest["metadata"].get("namespace"), name_of(manifest)))
+    )
 
 
 class SharedCluster(PlayedCluster):
     """A small cluster whose Pods share nodes. The changes of `late_kind` arrive after the others."""
 
-    def __init__(self, store, random):
+    def __init__(self, store, random, node_count=NODE_COUNT):
         self.true_pods = {}
         self.daemons = {}
         self.late_kind = None
         self.is_watched = True
         self._starts = {}
-        super().__init__(store, random, NODE_COUNT)
-        self.create("Namespace", "team", namespace="")
-        self.create("ServiceAccount", "default")
+        self._namespace = "team"
+        self._managers = defaultdict(dict)
+        super().__init__(store, random, node_count)
+        self.add_namespace("team")
+
+    def add_namespace(self, name):
+        self.create("Namespace", name, namespace="")
+        self.create("ServiceAccount", "default", namespace=name)
+
+    @contextmanager
+    def in_namespace(self, name):
+        previous = self._namespace
+        self._namespace = name
+        yield
+        self._namespace = previous
+
+    def create(self, kind, name, *, owner=None, **fields):
+        """Create an object. By default, it is in the namespace of its owner, or of an Event's object."""
+        related = owner["metadata"] if owner else fields.get("involvedObject", {})
+        fields.setdefault("namespace", related.get("namespace", self._namespace))
+        return super().create(kind, name, owner=owner, **fields)
+
+    def write(self, writer, manifest, path, value):
+        """Set a field, and make `writer` its manager. An empty value removes the field and its manager."""
+        parent = manifest
+        for step in path[:-1]:
+            parent = parent[step]
+        managers = self._managers[uid_of(manifest)]
+        managers.pop(path, None)
+        if value:
+            parent[path[-1]] = value
+            managers[path] = writer, self.now
+        else:
+            del parent[path[-1]]
+        self.update(manifest, metadata={"managedFields": _managed_fields(managers)})
+
+    def set_taint(self, writer, node, key, *, is_set=True):
+        taints = [each for each in self.nodes[node]["spec"].get("taints", []) if each["key"] != key]
+        if is_set:
+            taints.append({"key": key, "effect": "NoSchedule"})
+        self.write(writer, self.nodes[node], ("spec", "taints"), taints)
+
+    def set_cordon(self, writer, node, *, is_set=True):
+        self.write(writer, self.nodes[node], ("spec", "unschedulable"), is_set)
+        self.set_taint(CONTROLLERS, node, "node.kubernetes.io/unschedulable", is_set=is_set)
+
+    def find(self, kind, namespace=None):
+        return [each for each in self._objects_of(kind) if each["metadata"].get("namespace") == namespace]
 
     def wait(self, seconds):
         """Let time pass. Each Pod starts when its image is there."""
@@ -87,15 +157,23 @@ class SharedCluster(PlayedCluster):
             self._writer.write(list(map(seen, self._objects_of(kind))), {}, listing=True)
             self._writer.end_list(api_group, kind, None, {})
 
-    def add_node(self):
-        super().add_node()
+    def add_node(self, labels=None, taints=(), daemon_set=DAEMON_SET):
+        super().add_node(labels, taints)
         node = next(reversed(self.nodes))
-        spec = spec_of({"cpu": "100m"}, restartPolicy="Always", tolerations=[{"operator": "Exists"}])
-        name = f"meter-{self.random_suffix()}"
-        daemon = self.create("Pod", name, owner=DAEMON_SET, spec=spec, status={"phase": "Pending"})
-        self.bind_pod(daemon, node)
-        self.run_pod(daemon)
-        self.daemons[node] = daemon
+        self.create_daemon(daemon_set, node)
+        self.bind_pod(self.daemons[node], node)
+        self.run_pod(self.daemons[node])
+        return node
+
+    def create_daemon(self, daemon_set, node):
+        name = f"{name_of(daemon_set)}-{self.random_suffix()}"
+        template = daemon_set["spec"]["template"]
+        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+        affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+        spec = template["spec"] | {"affinity": {"nodeAffinity": affinity}}
+        self.daemons[node] = self.create(
+            "Pod", name, owner=daemon_set, spec=spec, status={"phase": "Pending"}
+        )
 
     def collect_orphan(self, pod):
         """End a Pod whose node is gone, as the Pod garbage collector does."""
@@ -103,13 +181,35 @@ class SharedCluster(PlayedCluster):
         self.update(pod, status={"phase": "Failed"})
         self.remove(pod)
 
-    def free_gpus(self):
-        """Return the free GPUs of each node that takes Pods."""
-        free = {name: NODE_GPUS for name, each in self.nodes.items() if not each["spec"].get("taints")}
-        for pod in self._objects_of("Pod"):
-            if pod["spec"].get("nodeName") in free and pod["status"]["phase"] in ("Pending", "Running"):
-                free[pod["spec"]["nodeName"]] -= gpus_of(pod)
-        return free
+    def rooms(self, *, without_jobs=False):
+        """Return what is free on each node that takes Pods: now, or once only services are left."""
+        rooms = {
+            name: Room(
+                dict(each["metadata"]["labels"]), int(each["status"]["allocatable"][GPU]), NODE_MILLICORES
+            )
+            for name, each in self.nodes.items()
+            if not each["spec"].get("taints")
+        }
+        for pod in filter(is_active, self._objects_of("Pod")):
+            room = rooms.get(pod["spec"].get("nodeName"))
+            if room and (pod["spec"]["restartPolicy"] == "Always" or not without_jobs):
+                gpus, millicores = requests_of(pod["spec"])
+                room.gpus -= gpus
+                room.millicores -= millicores
+        return rooms
+
+    def gpu_quota(self, namespace):
+        return min(
+            (int(each["spec"]["hard"][GPU_QUOTA]) for each in self.find("ResourceQuota", namespace)),
+            default=inf,
+        )
+
+    def gpus_used(self, namespace):
+        return sum(requests_of(each["spec"])[0] for each in self.find("Pod", namespace) if is_active(each))
+
+    def queue_quota(self):
+        (queue,) = self.find("ClusterQueue")
+        return int(queue["spec"]["resourceGroups"][0]["flavors"][0]["resources"][0]["nominalQuota"])
 
     def pull_image(self, pod, seconds):
         state = {"waiting": {"reason": "ContainerCreating"}}
@@ -151,3 +251,17 @@ class SharedCluster(PlayedCluster):
             for stage in stages:
                 if getattr(true_pod, stage) == NEVER:
                     setattr(true_pod, stage, self.now)
+
+
+def _managed_fields(managers):
+    """Return the `managedFields` for the writer and the time of each path, of which the newest is last."""
+    entries = {}
+    for path, (writer, at) in managers.items():
+        subresource = "status" if path[0] == "status" else ""
+        new = {"manager": writer, "operation": "Update", "subresource": subresource, "fieldsV1": {}}
+        entry = entries.setdefault((writer, subresource), new)
+        entry["time"] = timestamp(at)
+        fields = entry["fieldsV1"]
+        for step in path:
+            fields = fields.setdefault(f"f:{step}", {})
+    return list(entries.values())

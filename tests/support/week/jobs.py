@@ -6,7 +6,17 @@ from support.real_cluster.cluster import gang_labels, node_of
 from support.stopped_jobs import jobs as played
 from support.stopped_jobs.cluster import name_of, timestamp, uid_of
 from support.week.cluster import GPU
-from support.week.truth import NEVER, TrueJob, TruePod, TrueStop
+from support.week.truth import NEVER, Demand, TrueJob, TruePod, TrueStop
+
+WHOLE_NODE = Demand(8)
+
+
+def template_of(demand, **fields):
+    gpus = {GPU: str(demand.gpus)}
+    cpu = {"cpu": f"{demand.millicores}m"} if demand.millicores else {}
+    if demand.selector:
+        fields["nodeSelector"] = dict(demand.selector)
+    return {"spec": spec_of(gpus | cpu, gpus, **fields)}
 
 
 class WeekJob(played.PlayedJob):
@@ -16,23 +26,28 @@ class WeekJob(played.PlayedJob):
     is_held = False
     """Whether it is suspended, by its user or its queue."""
 
-    def __init__(self, cluster, name, size, gpus=8, *, spares=0, priority=0):
+    def __init__(
+        self, cluster, name, size, demand=WHOLE_NODE, *, spares=0, priority=0, namespace="team", origin=None
+    ):
+        """`origin` has the `owner` or the `metadata` of a Job."""
         self.cluster = cluster
         self.name = name
         self.size = size
         self.spares = spares
         self.priority = priority
-        amount = {GPU: str(gpus)}
-        self.template = {
-            "spec": spec_of(amount, amount, restartPolicy=self.restart_policy, priority=priority)
-        }
+        self.origin = origin or {}
+        self.template = template_of(demand, restartPolicy=self.restart_policy, priority=priority)
         self.diary = []
         self.pods = {}
         self.all_pods = []
         self.succeeded = set()
-        self.manifest = self.create_objects()
+        with cluster.in_namespace(namespace):
+            self.manifest = self.create_objects()
         now = cluster.now
-        self.truth = TrueJob(self.manifest["kind"], "team", name, now, size, gpus, {now: self.needs})
+        self.truth = TrueJob(
+            self.manifest["kind"], namespace, name, now, size, demand.gpus, {now: self.needs}
+        )
+        self.truth.demand = demand
         self.truth.stops = self.diary
         self.truth.admitted = NEVER if self.is_held else now
 
@@ -58,7 +73,8 @@ class WeekJob(played.PlayedJob):
     def start(self):
         """Create the missing Pods."""
         for member in sorted(set(range(self.size)) - self.succeeded - set(self.pods)):
-            pod = self.create_member(member)
+            with self.cluster.in_namespace(self.truth.namespace):
+                pod = self.create_member(member)
             self.pods[member] = pod
             self.all_pods.append(pod)
             true_pod = TruePod(name_of(pod), member, self.cluster.now, self.group_of(member))
@@ -107,6 +123,9 @@ class WeekJob(played.PlayedJob):
 
 
 class Job(WeekJob, played.BatchJob):
+    def create_job(self, name, **metadata):
+        return super().create_job(name, **self.origin, **metadata)
+
     def write_progress(self):
         indexes = ",".join(map(str, sorted(self.succeeded)))
         self.cluster.update(self.job, status={"succeeded": len(self.succeeded), "completedIndexes": indexes})
@@ -211,6 +230,10 @@ class LabelledGang(Job):
 
     def group_of(self, _member):
         return self.name
+
+
+class CoupledGang(LabelledGang, CoupledJob):
+    """A gang that keeps no node after a stop."""
 
 
 class NativeGang(WeekJob):

@@ -11,12 +11,14 @@ from support.real_cluster.cluster import node_of
 from support.stopped_jobs import disruptions
 from support.stopped_jobs.jobs import create_queue
 from support.week import jobs as kinds
-from support.week.cluster import NODE_COUNT, NODE_GPUS, SharedCluster
+from support.week.cluster import NODE_COUNT, NODE_GPUS, SharedCluster, subject_of
 from support.week.scheduling import QUOTA_PODS, free_places, settle
-from support.week.truth import NEVER, Span, Truth
+from support.week.truth import NEVER, Demand, Span, TrueOperation, Truth
 
 STEPS = 48
 QUIET_S = 900
+PAUSE_S = 3700
+"""A pause of an hour separates two operations."""
 MAX_ACTIVE_JOBS = 6
 NAMES = {
     kinds.Job: "fit",
@@ -36,9 +38,9 @@ POD_FAULTS = ("containerFailed", "containerFailed", "evicted", "evictedByKubelet
 class Week:
     """Each step returns whether it found something to do."""
 
-    def __init__(self, store, random):
+    def __init__(self, store, random, node_count=NODE_COUNT):
         self.random = random
-        self.cluster = SharedCluster(store, random)
+        self.cluster = SharedCluster(store, random, node_count)
         self.truth = Truth(self.cluster.now, self.cluster.now)
         self.jobs = []
         self._kinds = cycle(random.sample([*NAMES, kinds.QueuedJob], k=len(NAMES) + 1))
@@ -102,7 +104,7 @@ class Week:
     def _truth_now(self):
         self.cluster.record_until_now()
         self.truth.now = self.cluster.now
-        self.truth.spare_node = next(iter(self.cluster.free_gpus()))
+        self.truth.spare_node = next(iter(self.cluster.rooms()), "")
         return deepcopy(self.truth)
 
     def _active_jobs(self, kind=kinds.WeekJob):
@@ -130,7 +132,7 @@ class Week:
         size = self.random.randint(2 if kind.is_gang else 1, 3)
         gpus = NODE_GPUS if kind is kinds.QueuedJob else self.random.choice([4, 8])
         spares = self.random.randint(0, 1) if kind in (kinds.LabelledGang, kinds.NativeGang) else 0
-        self._submit(kind, size + spares, gpus=gpus, spares=spares)
+        self._submit(kind, size + spares, demand=Demand(gpus), spares=spares)
         return True
 
     def _finish_members(self):
@@ -166,7 +168,7 @@ class Week:
             return False
         if job.size > 1:
             job.scale_to(job.size - 1)
-        elif free_places(self.cluster, job.truth.pod_gpus):
+        elif free_places(self.cluster, job.truth.demand):
             job.scale_to(job.size + 1)
         return True
 
@@ -217,7 +219,7 @@ class Week:
         node = self._choose_node()
         if (
             not node
-            or free_places(self.cluster, NODE_GPUS)
+            or free_places(self.cluster, kinds.WHOLE_NODE)
             or any(job.priority for job in self._jobs_on(node))
         ):
             return False
@@ -241,45 +243,75 @@ class Week:
         job.lose_quota_to(urgent)
         return True
 
+    # What happens to nodes
+
+    @contextmanager
+    def _operation(self, name, writer=None):
+        """Write down the block as one operation. It is apart from each other, by its writer or by a pause."""
+        for other in self.truth.operations:
+            if other.writer in (writer, None) or not writer:
+                self.cluster.wait(max(other.ended + PAUSE_S - self.cluster.now, 0))
+        operation = TrueOperation(name, writer, self.cluster.now)
+        self.truth.operations.append(operation)
+        yield operation
+        operation.ended = self.cluster.now
+
+    def _note_change(self, manifest):
+        self.truth.operations[-1].changes.append((self.cluster.now, subject_of(manifest)))
+
+    def _cordon(self, node):
+        self.cluster.set_cordon(self.truth.operations[-1].writer, node)
+        self._note_change(self.cluster.nodes[node])
+
+    def _uncordon(self, node, operation):
+        self.cluster.set_cordon(operation.writer, node, is_set=False)
+        operation.taken_back = self.cluster.now
+
+    def _evict_jobs_on(self, node):
+        with self._stopping_jobs_on(node, "drained") as pods:
+            for pod in pods:
+                disruptions.mark_as_evicted(self.cluster, pod)
+            self._terminate(pods)
+
     def _drain(self):
         if not (node := self._choose_node()):
             return False
-        cluster = self.cluster
-        cluster.late_kind = self.random.choice([cluster.late_kind, "Node"])
-        taint = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
-        cluster.update(cluster.nodes[node], spec={"unschedulable": True, "taints": [taint]})
-        with self._stopping_jobs_on(node, "drained") as pods:
-            for pod in pods:
-                disruptions.mark_as_evicted(cluster, pod)
-            self._terminate(pods)
-        self._settle()
-        cluster.update(cluster.nodes[node], spec={"unschedulable": False, "taints": []})
+        self.cluster.late_kind = self.random.choice([self.cluster.late_kind, "Node"])
+        with self._operation("drain", "kubectl") as operation:
+            self._cordon(node)
+            self._evict_jobs_on(node)
+            self._settle()
+            self._uncordon(node, operation)
         return True
 
     def _delete_node(self):
         if not (node := self._choose_node()):
             return False
-        with self._stopping_jobs_on(node, "nodeLost") as pods:
-            self._remove_node(node, pods)
-        self._settle()
-        self.cluster.add_node()
+        with self._operation("deleted node"):
+            with self._stopping_jobs_on(node, "nodeLost") as pods:
+                self._remove_node(node, pods)
+            self._settle()
+            self.cluster.add_node()
         return True
 
     def _silence_node(self):
         if not (node := self._choose_node()):
             return False
-        with self._stopping_jobs_on(node, "nodeLost") as pods:
-            disruptions.silence_node(self.cluster, pods[0])
-            for pod in pods:
-                self.cluster.set_condition(pod, "Ready", False)
-            self.cluster.wait(300)
-            for pod in pods:
-                disruptions.evict_for_taint(self.cluster, pod)
-        self._settle()
-        self._remove_node(node, [])
+        with self._operation("silent node"):
+            self._note_change(self.cluster.nodes[node])
+            with self._stopping_jobs_on(node, "nodeLost") as pods:
+                disruptions.silence_node(self.cluster, pods[0])
+                for pod in pods:
+                    self.cluster.set_condition(pod, "Ready", False)
+                self.cluster.wait(300)
+                for pod in pods:
+                    disruptions.evict_for_taint(self.cluster, pod)
+            self._settle()
+            self._remove_node(node, [])
         return True
 
     def _remove_node(self, node, pods):
+        self._note_change(self.cluster.nodes[node])
         self.cluster.remove(self.cluster.nodes[node])
         self.cluster.wait(self.random.randint(45, 80))
         for pod in (self.cluster.daemons.pop(node), *pods):

@@ -4,6 +4,7 @@ The player of a week writes the fields. All else follows from them by brute forc
 """
 
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from math import inf
 from typing import NamedTuple
 
@@ -17,6 +18,62 @@ class Span(NamedTuple):
 
 def total_length(spans, now):
     return sum(min(each.until, now) - each.since for each in spans)
+
+
+class Demand(NamedTuple):
+    """What each Pod of a job needs."""
+
+    gpus: int
+    millicores: int = 0
+    selector: tuple[tuple[str, str], ...] = ()
+    is_queued: bool = False
+
+
+@dataclass
+class Room:
+    """The free capacity of a node."""
+
+    labels: dict[str, str]
+    gpus: int
+    millicores: int
+
+    def is_selected_by(self, demand):
+        return self.labels.items() >= set(demand.selector)
+
+    def places_for(self, demand):
+        if not self.is_selected_by(demand):
+            return 0
+        by_cpu = self.millicores // demand.millicores if demand.millicores else inf
+        return max(min(self.gpus // demand.gpus, by_cpu), 0)
+
+
+@dataclass(eq=False)
+class TrueOperation:
+    name: str
+    writer: str | None
+    began: float
+    ended: float = NEVER
+    changes: list[tuple[float, str]] = field(default_factory=list)
+    """The time and the object of each change."""
+    taken_back: float = NEVER
+
+    def __repr__(self):
+        return f"{self.name} of {datetime.fromtimestamp(self.began, UTC):%FT%TZ}"
+
+
+class Capacity(NamedTuple):
+    """What the cluster would offer at a time if all jobs had ended. `operation` was under way."""
+
+    at: float
+    operation: TrueOperation | None
+    rooms: list[Room]
+    gpu_quotas: dict[str, float]
+    queue_quota: int
+
+    def suffices_for(self, job):
+        quota = self.queue_quota if job.demand.is_queued else self.gpu_quotas[job.namespace]
+        places = sum(each.places_for(job.demand) for each in self.rooms)
+        return job.size <= places and job.size * job.demand.gpus <= quota
 
 
 @dataclass(eq=False)
@@ -73,6 +130,7 @@ class TrueJob:
     is_too_large: bool = False
     lag: float = 0
     """By how much the log may misdate what happened to it, as in a gap."""
+    demand: Demand | None = None
 
     @property
     def subject(self):
@@ -153,6 +211,28 @@ class TrueJob:
         return sum(getattr(each, stage) <= at and each.counts_at(at) for each in self.pods) >= needs
 
 
+@dataclass(eq=False)
+class TrueSeries:
+    """The runs of one job, which are all equal."""
+
+    namespace: str
+    size: int
+    demand: Demand
+    runs: list[TrueJob] = field(default_factory=list)
+    cron_job: str | None = None
+    is_suspended: bool = False
+
+    @property
+    def subject(self):
+        return self.cron_job or self.runs[-1].subject
+
+    @property
+    def has_next_run(self):
+        if self.is_suspended or any(each.ended == NEVER for each in self.runs):
+            return False
+        return bool(self.cron_job) or any(each.started < NEVER for each in self.runs)
+
+
 @dataclass
 class Truth:
     began: float
@@ -163,6 +243,10 @@ class Truth:
     """Times that are in no gap and in no stop."""
     spare_node: str = ""
     """A node that works."""
+    operations: list[TrueOperation] = field(default_factory=list)
+    capacities: list[Capacity] = field(default_factory=list)
+    """The capacity after each round of the scheduler. Only a week of operations has them, and `series`."""
+    series: list[TrueSeries] = field(default_factory=list)
 
     def newest_jobs(self):
         """Return the job that each name stands for now."""

@@ -1,0 +1,77 @@
+"""Counts out whom the operations of a week have hurt, without ganger's code.
+
+A job cannot start if it would lack nodes or quota even after all other jobs have ended. The operation during
+which the capacity last became too small for the job is to blame.
+"""
+
+from typing import NamedTuple
+
+from support.week.truth import NEVER, TrueOperation
+
+STOPPED = "stopped"
+CANNOT_START = "cannotStart"
+COULD_NOT_START = "couldNotStart"
+NEXT_RUN = "nextRunCannotStart"
+IF_SUBMITTED_AGAIN = "cannotStartIfSubmittedAgain"
+
+
+class Harm(NamedTuple):
+    operation: TrueOperation | None
+    job: str
+    kind: str
+
+
+def harms_since(truth, since):
+    harms = set(_stops(truth, since))
+    if truth.capacities:
+        harms.update(_blocked_jobs(truth, since), _blocked_next_runs(truth))
+    return harms
+
+
+def operation_at(truth, at):
+    return next((each for each in reversed(truth.operations) if each.began <= at <= each.ended), None)
+
+
+def _stops(truth, since):
+    for job in truth.jobs:
+        for stop in job.stops:
+            if stop.at > since and (operation := operation_at(truth, stop.at)):
+                yield Harm(operation, job.subject, STOPPED)
+
+
+def _blocked_jobs(truth, since):
+    times = [since, *(each.at for each in truth.capacities if each.at > since)]
+    runs = [(run, series.cron_job or run.subject) for series in truth.series for run in series.runs]
+    for job, subject in runs:
+        earlier = {_culprit(truth, job, at) for at in times if is_blocked(truth, job, at)}
+        if is_blocked(truth, job, truth.now):
+            culprit = _culprit(truth, job, truth.now)
+            earlier.discard(culprit)
+            yield Harm(culprit, subject, CANNOT_START)
+        yield from (Harm(each, subject, COULD_NOT_START) for each in earlier if each)
+
+
+def _blocked_next_runs(truth):
+    for series in truth.series:
+        if series.has_next_run and (culprit := _culprit(truth, series, truth.now)):
+            is_repeated = series.cron_job or sum(each.started < NEVER for each in series.runs) > 1
+            yield Harm(culprit, series.subject, NEXT_RUN if is_repeated else IF_SUBMITTED_AGAIN)
+
+
+def is_blocked(truth, job, at):
+    is_waiting = job.created <= at < job.ended and not job.has_enough("bound", at)
+    return is_waiting and not next(_capacities_back_from(truth, at)).suffices_for(job)
+
+
+def _culprit(truth, job, at):
+    """Return None if the capacity suffices, or never has."""
+    culprit = None
+    for capacity in _capacities_back_from(truth, at):
+        if capacity.suffices_for(job):
+            return culprit
+        culprit = capacity.operation
+    return None
+
+
+def _capacities_back_from(truth, at):
+    return (each for each in reversed(truth.capacities) if each.at <= at)
