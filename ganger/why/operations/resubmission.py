@@ -105,8 +105,7 @@ class Resubmission:
         state = self._logged.state
         if self._job.ref.kind == CRON_JOB.kind.name:
             manifest = state.read_objects[CRON_JOB.name][self._job.ref.key].manifest
-            # The log lacks the labels of a jobTemplate, which name the queue.
-            manifest["metadata"]["labels"] = last.manifest["metadata"].get("labels", {}) if last else {}
+            manifest["metadata"]["labels"] = _labels_of_next_job(manifest, last)
             return RunObject(CRON_JOB.name, self._job.ref.key, manifest)
         if last is None or (facts := facts_if_valid(readers_in(state)[last.kind], last.manifest)) is None:
             return None
@@ -172,6 +171,15 @@ class Resubmission:
         cause = prospect_of(tested.case, tested.findings).remains
         is_early = cause is not None and cause.stage in _STAGES_BEFORE_PODS
         return tested._replace(is_stand_in=True) if is_queued or is_early else TestedRun()
+
+
+def _labels_of_next_job(cron_job: Manifest, last: RunObject | None) -> dict[str, str]:
+    """Return the labels that name the queue. Older logs have only those of the last Job."""
+    template = (cron_job.get("spec") or {}).get("jobTemplate") or {}
+    labels: dict[str, str] = {}
+    for manifest in (last.manifest if last else {}, template):
+        labels |= (manifest.get("metadata") or {}).get("labels") or {}
+    return labels
 
 
 def _is_of_kueue(group: RunObject) -> bool:

@@ -348,6 +348,14 @@ def test_the_flavor_that_kueue_chose_does_not_stay(record, seen):
     assert list(record.blocked().values()) == [{"all"}]
 
 
+def test_a_cron_job_without_a_run_has_the_queue_of_its_template(record):
+    install_kueue(record)
+    template = {"metadata": {"labels": QUEUED}, "spec": job(size=1)[0]["spec"]}
+    record.see("ADDED", new_job("CronJob", schedule="0 0 1 6 *", jobTemplate=template))
+    record.see("MODIFIED", cluster_queue(p1=4))
+    assert record.blocked() == {"train": {"all"}}
+
+
 def test_devices_that_were_not_read_leave_the_run_untested(record):
     template, fields = COMPANIONS[0].values
     record.run([template, *job(**fields)])

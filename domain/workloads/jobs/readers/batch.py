@@ -228,7 +228,7 @@ class CronJobReader(JobReader):
             fields(
                 spec=fields(
                     "schedule timeZone suspend concurrencyPolicy startingDeadlineSeconds",
-                    jobTemplate=fields(spec=JOB_SPEC),
+                    jobTemplate=fields(metadata=fields(labels=FieldContent.LABELS), spec=JOB_SPEC),
                 ),
                 status=fields("lastScheduleTime lastSuccessfulTime", active=fields(names="name")),
             ),
