@@ -35,6 +35,12 @@ def top_level_job_of(cluster: Cluster, state: State, record: Pod | Group) -> Ref
     return Ref.parse(root.subject)
 
 
+def top_owner_of(cluster: Cluster, state: State, job: Ref) -> Ref:
+    """Return the job under which `all_jobs` lists `job`, such as the CronJob of a Job."""
+    node = ownership_index_for(state, OwnerLookup.for_cluster(cluster), job.namespace).jobs.get(job)
+    return job if node is None else node.owner_chain[-1].ref
+
+
 def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]:
     """Return all top-level jobs, also those without Pods, sorted by namespace and name."""
     jobs: set[Ref] = set()

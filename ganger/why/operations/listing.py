@@ -40,9 +40,7 @@ class _Account:
     victims: dict[tuple[Ref, JobHarm], Victim] = field(default_factory=dict)
 
     def add(self, victim: Victim) -> None:
-        is_known = (
-            victim.harm is JobHarm.COULD_NOT_START and (victim.job, JobHarm.CANNOT_START) in self.victims
-        )
+        is_known = victim.harm is not JobHarm.STOPPED and (victim.job, JobHarm.CANNOT_START) in self.victims
         if not is_known:
             self.victims.setdefault((victim.job, victim.harm), victim)
 
@@ -169,9 +167,24 @@ def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> 
     for operation in operations:
         account_of(operation)
     for victim in victims:
-        for operation in victim.operations:
-            account_of(operation).add(victim)
+        blamed = [account_of(operation) for operation in victim.operations]
+        for account in blamed:
+            if not _is_dip(account.operation, [each.operation for each in blamed]):
+                account.add(victim)
     return sorted(accounts, key=lambda each: each.operation.changes[0].position)
+
+
+def _is_dip(operation: Operation, blamed: Sequence[Operation]) -> bool:
+    """Whether it only made the fields of other `blamed` operations worse for a while: 8, 7, 0, 7 GPUs."""
+    if operation.taken_back is None:
+        return False
+    around = {
+        (change.ref, change.fields[0].path)
+        for each in blamed
+        for change in each.changes
+        if change.fields and (change.taken_back is None or change.taken_back > operation.taken_back)
+    }
+    return all(each.fields and (each.ref, each.fields[0].path) in around for each in operation.changes)
 
 
 def _has_change_at(operation: Operation, position: int) -> bool:

@@ -17,7 +17,7 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
-from ganger.history.lookup.jobs import all_jobs
+from ganger.history.lookup.jobs import all_jobs, top_owner_of
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
@@ -59,6 +59,9 @@ class StuckJobs:
         self._period = period
         self._search = search
         self._recent = [each for each in operations if period.has_change_of(each)]
+        if older := [each for each in operations if not period.has_change_of(each)]:
+            # A wait needs a test as long as any older operation is in effect.
+            self._recent.append(max(older, key=lambda each: each.taken_back or LATEST))
         self._taken_back = {
             change.identity: each.taken_back for each in operations for change in each.changes
         }
@@ -88,7 +91,9 @@ class StuckJobs:
             state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
             many = ManyJobs(cluster, state, now)
             for job in dict.fromkeys(test.job for test in due if _is_needed(test, many.case_of(test.job))):
-                if victim := self._new_victim(many, job, JobHarm.COULD_NOT_START):
+                if victim := self._new_victim(
+                    many, top_owner_of(cluster, state, job), JobHarm.COULD_NOT_START
+                ):
                     yield victim
 
     def _is_explained_from(self, job: Ref, time: int) -> bool:

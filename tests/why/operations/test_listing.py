@@ -49,6 +49,21 @@ def test_job_that_an_earlier_operation_blocks_is_not_called_unexplained(record):
     assert [each.job for each in answer.unexplained] == ["Pod/other/huge"]
 
 
+def test_dip_does_not_hurt_a_job_that_the_earlier_loss_blocks(record):
+    for gpus in (0, 7):
+        record.wait(600 * SECOND)
+        record.put(node("n1", gpu=gpus))
+
+    assert victims(list_changes(record.cluster).operations) == [(record.loss, ["Pod/default/whole"])]
+
+
+def test_earlier_operation_has_the_victim_that_was_deleted_in_the_period(record):
+    record.wait(2 * DAY_US)
+    record.delete(pod("whole", gpu=8))
+
+    assert victims(list_changes(record.cluster).earlier_operations) == [(record.loss, ["Pod/default/whole"])]
+
+
 def test_one_operation_has_its_changes_and_remedies_whatever_its_age(record):
     record.wait(2 * DAY_US)
 
