@@ -12,7 +12,8 @@ from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
 from support.week.cluster import NODE_COUNT
 from support.week.jobs import Job, QueuedJob
-from support.week.run import judge_store, judge_week
+from support.week.judge import COMMANDS
+from support.week.run import ALL_COMMANDS, judge_store, judge_week
 from support.week.scheduling import settle
 from support.week.script import Week
 from support.week.truth import Truth
@@ -24,7 +25,14 @@ SEEDS = range(1, 1 + rounds(3, full=30))
 @pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_command_agrees_with_the_week(tmp_path, seed):
-    found = judge_week(seed, tmp_path)
+    found = judge_week(seed, tmp_path, ALL_COMMANDS if seed <= rounds(1, full=30) else COMMANDS)
+    assert not found, "\n".join(map(str, found))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3, 3 + rounds(1, full=21)))
+def test_changes_names_the_planted_operations_with_their_victims(tmp_path, seed):
+    found = judge_week(seed, tmp_path, of_operations=True)
     assert not found, "\n".join(map(str, found))
 
 
