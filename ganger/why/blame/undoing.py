@@ -2,7 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from copy import deepcopy
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -35,12 +34,12 @@ def changes_by_object(changes: Iterable[Change]) -> dict[ObjectKey, list[Change]
 
 def manifest_without(manifest: Manifest | None, changes: Iterable[Change]) -> Manifest | None:
     """Return an object as it would be without `changes`, the newest first. None is an absent object."""
-    manifest = deepcopy(manifest)
+    manifest = msgspec.to_builtins(manifest)  # a deep copy, and much faster than `deepcopy`
     for change in changes:
         if change.action is Action.CREATED:
             manifest = None
         elif change.action is Action.DELETED:
-            manifest = deepcopy(change.manifest)
+            manifest = msgspec.to_builtins(change.manifest)
         elif manifest is not None:
             for field in change.fields:
                 undo_field(manifest, field)
