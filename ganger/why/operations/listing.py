@@ -98,6 +98,10 @@ def _all_operations(period: Period, search: HarmSearch, *, with_harmless: bool) 
 
 def _one_operation(end: Case, since: Moment | None, position: int, search: HarmSearch) -> Changes:
     """One event can belong to several operations. A job's own change is one only if it is blamed."""
+    if position > end.state.position:
+        raise NotFound(
+            f"position {position} is after the end of the period, at position {end.state.position}"
+        )
     event = Moment(position, end.cluster.event(position).at)
     operations = _read_operations(end, event.now, search)
     asked = [each for each in operations if _has_change_at(each, position)]

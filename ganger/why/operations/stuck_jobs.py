@@ -17,6 +17,8 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
+from ganger.domain.workloads.jobs.reader import is_active
 from ganger.history.lookup.jobs import all_jobs, top_owner_of
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
@@ -26,7 +28,7 @@ from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.runner import findings_of
-from ganger.why.checks.started import is_obviously_running
+from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.operations.items import JobHarm
 from ganger.why.operations.period import Period
@@ -105,7 +107,7 @@ class StuckJobs:
         """Return the job if it is stuck, unless an earlier search has found the same cause and operations."""
         with self._search.examining(job):
             case = many.case_of(job)
-            if is_counted_by_its_jobs(case) or is_obviously_running(case):
+            if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
                 return None
             case, findings = many.run_checks(case)
             shown, prospect = shown_findings_and_prospect(case, findings)
@@ -130,6 +132,15 @@ class StuckJobs:
             return abs(time - victim.at.now) <= DAY
         firsts = (each.changes[0] for each in victim.operations)
         return all(each.at <= time < (self._taken_back.get(each.identity) or LATEST) for each in firsts)
+
+
+def _only_went_with_its_nodes(case: Case) -> bool:
+    """A DaemonSet needs no Pod on a node that is lost."""
+    pods = case.job.pods
+    is_on_nodes = all(
+        is_pod_running(case, pod) or runs_on_lost_node(case, pod) for pod in filter(is_active, pods)
+    )
+    return bool(pods) and is_on_nodes and bool(daemon_pods_among(pods[:1], case.manifests_at))
 
 
 def _first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:

@@ -11,6 +11,8 @@ from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals import search_budget
 from ganger.why.operations import stuck_jobs
 from ganger.why.operations.listing import list_changes
+from support.objects.job_objects import owned
+from support.questions.creating import thing
 from support.running.changing_cluster import DAY_US, ChangingCluster
 
 HOUR_US = 3600 * SECOND
@@ -76,6 +78,8 @@ def test_position_of_no_operation_and_a_negative_period_are_refused(record):
     with pytest.raises(NotFound, match="no operation has a change at position 1;"):
         list_changes(record.cluster, position=1)
     now = record.clock.now()
+    with pytest.raises(NotFound, match="position 5 is after the end of the period, at position 4"):
+        list_changes(record.cluster, until=Moment(4, now), position=5)
     with pytest.raises(BadRequest, match="must not be after the end of the period"):
         list_changes(record.cluster, Moment(5, now), Moment(4, now))
 
@@ -123,3 +127,15 @@ def test_prune_in_the_period_is_named(record):
     prune(record.cluster, record.loss)
 
     assert "were pruned" in " ".join(list_changes(record.cluster).unexamined)
+
+
+@pytest.mark.parametrize(("kind", "is_hurt"), [("DaemonSet", False), ("StatefulSet", True)])
+def test_daemon_set_is_not_hurt_by_the_loss_of_a_node(sqlite_store, kind, is_hurt):
+    agent = pod("agent-0", node="n1") | {"status": {"phase": "Running"}}
+    record = ChangingCluster(
+        sqlite_store, node("n1"), node("n2"), owned(agent, thing(kind, "agent", api="apps/v1"))
+    )
+    record.delete(node("n1"))
+
+    answer = list_changes(record.cluster)
+    assert (answer.any_hurt, answer.unexplained) == (is_hurt, ())
