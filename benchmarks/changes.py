@@ -54,7 +54,7 @@ def measure() -> list[Row]:
         )
     for usage, jobs in ((old, FEW_JOBS), (young, FEW_JOBS), (many, MANY_JOBS)):
         (operation,) = json.loads(usage.output)["operations"]
-        assert len(operation["hurt"]) == jobs // SHAPES
+        assert len(operation["hurt"]) == jobs // SHAPES - 1
     hour = f"`changes` for an hour, {OLD_EVENTS:,} events"
     reference = f"with {YOUNG_EVENTS:,}"
     return [
@@ -118,6 +118,8 @@ def _run_of_job(number: int, at: int) -> Iterator[EventBatch]:
     cores = number % SHAPES or 40
     member = pod(name, cpu=str(cores), nodeSelector={"pool": "train"}, restartPolicy="Never")
     metadata = {"namespace": "default", "name": name, "uid": name, "creationTimestamp": rfc3339(at)}
+    if number in (0, SHAPES):
+        metadata["generateName"] = "past-"  # two runs of one job, which therefore has a next run
     spec = {
         "completionMode": "Indexed",
         "completions": 2,

@@ -44,10 +44,6 @@ _TOGETHER_US: Final = 60 * SECOND
 """Deletions that follow each other within this time are one clean-up."""
 
 
-def ref_of_row(row: JobRow) -> Ref:
-    return Ref(row.kind, row.namespace, row.name)
-
-
 def first_position_of(row: JobRow) -> int:
     """Return the position at which the log first has an object of the run."""
     return int(row.id.partition("-")[0])
@@ -69,7 +65,7 @@ def objects_in(events: Iterable[ev.Event]) -> Iterator[RunObject]:
 
 def job_as_submitted(case: Case, row: JobRow, objects: Iterable[RunObject]) -> RunObject | None:
     """Return the version with which a job started, before Kueue changed it; None if it is not logged."""
-    ref = ref_of_row(row)
+    ref = row.ref
     subject = log_subject_of_job(ref)
     versions: list[RunObject] = []
     for each in objects:
@@ -117,7 +113,7 @@ class LoggedRun:
     def __init__(self, case: Case, row: JobRow) -> None:
         self._case = case
         self._row = row
-        self._ref = ref_of_row(row)
+        self._ref = row.ref
         self._log = case.cluster.log
         self._until = case.state.position
         first = first_position_of(row)

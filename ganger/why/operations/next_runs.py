@@ -13,6 +13,7 @@ from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.report.rows import JobRow
 from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.case.case import Case
@@ -45,6 +46,8 @@ class BlockedRun:
     findings: Sequence[Finding]
     blame: Blame
     test_again: Callable[[], TestedRun] = field(repr=False)
+    shared_remedies: list[Remedy] = field(repr=False)
+    """The first remedy of an equal job, once it is known, unless it is about that job."""
 
     @property
     def cause(self) -> Finding:
@@ -53,6 +56,14 @@ class BlockedRun:
 
     def first_remedy(self, budget: SearchBudget) -> Remedy | None:
         """Return the remedy that `why` would show first; None if there is none."""
+        if self.shared_remedies:
+            return self.shared_remedies[0]
+        remedy = self._search_first_remedy(budget)
+        if remedy is not None and _is_about_cluster(remedy):
+            self.shared_remedies.append(remedy)
+        return remedy
+
+    def _search_first_remedy(self, budget: SearchBudget) -> Remedy | None:
         tested = self.test_again()
         if tested.case is None:
             return None
@@ -66,6 +77,11 @@ class BlockedRun:
         if self.job.kind == CRON_JOB.kind.name:
             absent.discard(self.job)
         return next(filter(None, (commands_to_manifest_edits(each, absent) for each in remedies)), None)
+
+
+def _is_about_cluster(remedy: Remedy) -> bool:
+    refs = [*map(Ref.parse, remedy.subjects), *(each for each in remedy.phrase if isinstance(each, Ref))]
+    return bool(refs) and all(not ref.namespace or ref.kind == RESOURCE_QUOTA.name for ref in refs)
 
 
 class NextRuns(NamedTuple):
@@ -144,12 +160,13 @@ class _Search:
             hidden = self._blame(without_stuck_jobs(tested))
             ends_stuck_jobs = bool(hidden.changes)
             blame = hidden if hidden.changes or hidden.limits else blame
+        remedies: list[Remedy] = []
         repeats = run.has_earlier_pods
         for job in equal:
             test_again = partial(self._test_again, job, ends_stuck_jobs)
             ran_once = job.ran_once and not repeats
             self.blocked.append(
-                BlockedRun(job.ref, ran_once, tested.case, tested.findings, blame, test_again)
+                BlockedRun(job.ref, ran_once, tested.case, tested.findings, blame, test_again, remedies)
             )
         return CUT_SHORT if CUT_SHORT in blame.limits else ""
 

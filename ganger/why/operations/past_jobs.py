@@ -33,7 +33,6 @@ from ganger.why.operations.logged_runs import (
     object_exists,
     objects_in,
     objects_named_by,
-    ref_of_row,
 )
 from ganger.why.operations.run_digests import digest_of_run
 from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
@@ -83,7 +82,7 @@ def equal_past_jobs(
         runs = [row for each in names for row in each.rows]
         if last is not None and not any(_is_under_way(case, row) for row in runs):
             ran_once = series.kind not in JOB_CREATOR_KINDS and len(runs) == 1
-            equal[series.namespace, likeness].append(PastJob(ref_of_row(last), last, ran_once))
+            equal[series.namespace, likeness].append(PastJob(last.ref, last, ran_once))
     kept = (jobs for jobs in equal.values() if not is_namespace_gone(case, jobs[0].ref.namespace))
     return sorted(kept, key=lambda jobs: all(job.ran_once for job in jobs))
 
@@ -128,7 +127,7 @@ def _is_under_way(case: Case, row: JobRow) -> bool:
     """Return whether a run waits or runs at the moment of `case`. Its row also knows later times."""
     if row.ended is not None and row.ended < case.now:
         return False
-    ref = ref_of_row(row)
+    ref = row.ref
     if ref.kind in SCHEDULED_KINDS and record_of(case.state, ref.kind, ref.key) is None:
         return False
     job = case.for_other_job(ref).job
@@ -143,7 +142,7 @@ def _runs_by_series(
 ) -> dict[Ref, list[_Named]]:
     by_name: dict[Ref, list[JobRow]] = defaultdict(list)
     for row in sorted(rows, key=_order_of):
-        ref = ref_of_row(row)
+        ref = row.ref
         is_service = row.kind in _OTHER_SERVICES or ref.subject.startswith(SERVICE_PREFIXES)
         if not is_service and first_position_of(row) <= case.state.position and sees(ref.subject):
             by_name[ref].append(row)
@@ -153,7 +152,7 @@ def _runs_by_series(
     by_series = defaultdict(list)
     for first in range(0, len(last_runs), _PAGE):
         for row, series, likeness in histories.compare(last_runs[first : first + _PAGE]):
-            by_series[series].append(_Named(by_name[ref_of_row(row)], likeness))
+            by_series[series].append(_Named(by_name[row.ref], likeness))
     return by_series
 
 
@@ -169,7 +168,7 @@ class _Histories:
 
     def compare(self, rows: Sequence[JobRow]) -> Iterator[tuple[JobRow, Ref, Hashable]]:
         """Yield each of `rows`, which are in the order of the log, with its series and its likeness."""
-        subjects = [log_subject_of_job(ref_of_row(row)) for row in rows]
+        subjects = [log_subject_of_job(row.ref) for row in rows]
         own = self._read(subjects, self._position_before(rows[0]))
         runs = []
         for row, subject in zip(rows, subjects, strict=True):
@@ -179,7 +178,7 @@ class _Histories:
             runs.append((row, events, objects, self._further_subjects(row, objects)))
         further = self._read({subject for *_, named in runs for subject in named})
         for row, events, objects, named in runs:
-            ref = ref_of_row(row)
+            ref = row.ref
             series = _series_or_creator_of(ref, objects)
             if objects and self._never_ends(objects[0].kind):
                 continue
@@ -208,7 +207,7 @@ class _Histories:
         return first - 1 if first > self._cut else 0
 
     def _objects_of(self, row: JobRow, events: Sequence[ev.Event]) -> list[RunObject]:
-        ref = ref_of_row(row)
+        ref = row.ref
         if ref.kind == COMPOSITE_POD_GROUP.name:
             parts = self._groups_below(ref)
         elif ref.kind in SCHEDULED_KINDS:
