@@ -1,10 +1,11 @@
 """Reads the objects of a past run from the histories of single objects, as they were when the run started."""
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
-from msgspec.json import decode
+from msgspec.json import decode, encode
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
@@ -25,7 +26,7 @@ from ganger.history.lives import descendant_group_events, find_root_composites, 
 from ganger.report.rows import JobRow
 from ganger.why.blame.past_runs import PastPods, facts_if_valid, gang_minimums, recent_events
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject, mappings_in
+from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.worker.object_views import record_of
 
 KINDS_BY_NAMING_FIELD: Final = {
@@ -39,6 +40,7 @@ KINDS_BY_NAMING_FIELD: Final = {
 }
 """The fields by which a job names objects that its user may create and delete with it."""
 
+_NAMING_FIELD: Final = re.compile(f'"({"|".join(KINDS_BY_NAMING_FIELD)})":"([^"]+)"')
 _KINDS_OF_GANGS: Final = (*GROUP_KINDS, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
 _TOGETHER_US: Final = 60 * SECOND
 """Deletions that follow each other within this time are one clean-up."""
@@ -47,6 +49,12 @@ _TOGETHER_US: Final = 60 * SECOND
 def first_position_of(row: JobRow) -> int:
     """Return the position at which the log first has an object of the run."""
     return int(row.id.partition("-")[0])
+
+
+def position_before(row: JobRow, cut: int) -> int:
+    """Return the position before a run's events. A log pruned at `cut` keeps some older events."""
+    first = first_position_of(row)
+    return first - 1 if first > cut else 0
 
 
 def objects_in(events: Iterable[ev.Event]) -> Iterator[RunObject]:
@@ -87,9 +95,9 @@ def job_as_submitted(case: Case, row: JobRow, objects: Iterable[RunObject]) -> R
 
 def objects_named_by(manifest: Manifest, namespace: str) -> Iterator[tuple[str, str]]:
     """Yield the kind and key of each group, claim, template and account that a manifest names."""
-    for part in mappings_in([manifest.get("spec"), manifest.get("wrapped")]):
-        for field in sorted(part.keys() & KINDS_BY_NAMING_FIELD.keys()):
-            yield KINDS_BY_NAMING_FIELD[field], f"{namespace}/{part[field]}"
+    written = encode([manifest.get("spec"), manifest.get("wrapped")]).decode()
+    for field, name in _NAMING_FIELD.findall(written):
+        yield KINDS_BY_NAMING_FIELD[field], f"{namespace}/{name}"
 
 
 def object_exists(state: State, kind: str, key: str) -> bool:
@@ -116,8 +124,7 @@ class LoggedRun:
         self._ref = row.ref
         self._log = case.cluster.log
         self._until = case.state.position
-        first = first_position_of(row)
-        self._after = first - 1 if first > self._log.position_before_start() else 0
+        self._after = position_before(row, self._log.position_before_start())
 
     @cached_property
     def job(self) -> RunObject | None:

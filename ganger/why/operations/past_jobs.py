@@ -33,6 +33,7 @@ from ganger.why.operations.logged_runs import (
     object_exists,
     objects_in,
     objects_named_by,
+    position_before,
 )
 from ganger.why.operations.run_digests import digest_of_run
 from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
@@ -169,10 +170,10 @@ class _Histories:
     def compare(self, rows: Sequence[JobRow]) -> Iterator[tuple[JobRow, Ref, Hashable]]:
         """Yield each of `rows`, which are in the order of the log, with its series and its likeness."""
         subjects = [log_subject_of_job(row.ref) for row in rows]
-        own = self._read(subjects, self._position_before(rows[0]))
+        own = self._read(subjects, position_before(rows[0], self._cut))
         runs = []
         for row, subject in zip(rows, subjects, strict=True):
-            after = self._position_before(row)
+            after = position_before(row, self._cut)
             events = [each for each in own.get(subject, ()) if each.position > after]
             objects = self._objects_of(row, events)
             runs.append((row, events, objects, self._further_subjects(row, objects)))
@@ -201,10 +202,6 @@ class _Histories:
     def _never_ends(self, kind: str) -> bool:
         reader = readers_in(self._case.state)[kind]
         return reader.is_service or reader.ends is False
-
-    def _position_before(self, row: JobRow) -> int:
-        first = first_position_of(row)
-        return first - 1 if first > self._cut else 0
 
     def _objects_of(self, row: JobRow, events: Sequence[ev.Event]) -> list[RunObject]:
         ref = row.ref

@@ -21,9 +21,11 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.workloads.controllers.kueue import queue_name_of
 from ganger.domain.workloads.jobs.job_pod_group import uses_spec_scheduling
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.case.case import Case
+from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.submitted_job import findings_at_stages
 from ganger.why.operations.logged_runs import LoggedRun
 from ganger.why.operations.past_jobs import CRON_JOB, PastJob
@@ -214,8 +216,8 @@ def _judge(case: Case) -> TestedRun:
     doubts = [each for each in left if each.leaves_placement_open]
     if not (causes or doubts):
         return TestedRun()
-    if not causes and (open_question := next(filter(_may_hide_a_shortage, doubts), None)):
-        return _doubtful(open_question)
+    if not causes and _was_not_placed(case, doubts):
+        return _doubtful(doubts[0])
     findings = [*causes, *(each for each in left if not each.needs_change)]
     prospect = prospect_of(case, findings) if causes else prospect_on(case, ())
     if prospect.outlook is Outlook.STUCK and prospect.blocker is None:
@@ -226,10 +228,15 @@ def _judge(case: Case) -> TestedRun:
     return TestedRun()
 
 
-def _may_hide_a_shortage(doubt: Finding) -> bool:
+def _was_not_placed(case: Case, doubts: Sequence[Finding]) -> bool:
     """Return True if Pods or devices were not placed. The last run's start settles other doubts."""
-    is_unplanned = doubt.code == Code.SCHEDULING_ROOM and not doubt.not_judged
-    return is_unplanned or "resourceClaims" in doubt.not_judged
+    if any("resourceClaims" in each.not_judged for each in doubts):
+        return True
+    if not any(each.code == Code.SCHEDULING_ROOM for each in doubts):
+        return False
+    specs = (ManifestSection(role.template or {}).at("spec").fields for role in case.job.missing)
+    lacks_devices = not case.state.devices.pools.slices and any(each.get("resourceClaims") for each in specs)
+    return lacks_devices or not case.state.node_records or plan_job_with_all_pods(case).entity is None
 
 
 def _doubtful(reason: Finding) -> TestedRun:

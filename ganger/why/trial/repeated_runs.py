@@ -111,19 +111,15 @@ def without_flavor_labels(state: State, admitted: RunObject) -> RunObject:
     return admitted._replace(manifest=manifest)
 
 
-def mappings_in(value: Any) -> Iterator[Manifest]:
-    """Yield each mapping in a manifest, the outer mappings first."""
-    parts = [value]
-    for part in parts:
-        if isinstance(part, dict):
-            yield part
-            parts += part.values()
-        elif isinstance(part, list):
-            parts += part
-
-
 def _pod_specs_in(manifest: Manifest) -> Iterator[Manifest]:
-    return (each for each in mappings_in(manifest) if isinstance(each.get("containers"), list))
+    parts: list[Any] = [manifest]
+    for part in parts:
+        if isinstance(part, list):
+            parts += part
+        elif isinstance(part, dict) and isinstance(part.get("containers"), list):
+            yield part
+        elif isinstance(part, dict):
+            parts += part.values()
 
 
 def _remove_groups(trial: Trial, objects: Iterable[RunObject]) -> None:

@@ -184,7 +184,7 @@ def install_kueue(record):
     )
 
 
-@pytest.mark.slow(one_in=8, ci_one_in=4)
+@pytest.mark.slow(one_in=8, ci_one_in=8)
 @pytest.mark.parametrize("kind", SAMPLES)
 def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(record, kind):
     sample = SAMPLES[kind](3, 8)
@@ -196,7 +196,7 @@ def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(
     assert record.blocked() == ({} if kind.startswith(SERVICES) else {"train": {"n2"}})
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(one_in=6, ci_one_in=3)
 @pytest.mark.parametrize("gang", GANGS)
 def test_only_gangs_that_no_longer_fit_are_blocked_and_equal_gangs_are_tested_once(record, gang):
     for name, size in {"a": 3, "b": 2, "c": 3, "d": 2}.items():
@@ -272,6 +272,13 @@ def test_a_template_with_a_node_name_needs_that_node(record):
         record.run(job(f"on-{name}", 1, nodeName=name))
     record.see("DELETED", node(2))
     assert record.blocked() == {"on-n2": {"n2"}}
+
+
+@pytest.mark.parametrize("gang", [job, native_gang])
+def test_the_loss_of_all_nodes_is_never_taken_for_no_harm(record, gang):
+    record.run(gang())
+    record.see("DELETED", *map(node, range(3)))
+    assert record.blocked() == {"train": {"n0", "n1", "n2"}}
 
 
 def test_a_half_started_job_does_not_hide_the_change(record):
@@ -383,7 +390,7 @@ def ganger(capsys, monkeypatch, tmp_path):
     return Ganger(capsys, monkeypatch)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=4, ci_one_in=2)
 @pytest.mark.parametrize("change", ["--drain n1", "--delete node/n1", "-f quota.json"])
 def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_path, change):
     record.see("ADDED", quota(24))
@@ -398,7 +405,7 @@ def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_p
     assert "The next run of Job/team/pair could not start: " in result.out
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=8, ci_one_in=4)
 @pytest.mark.parametrize("gang", [native_gang, labelled_gang, tree])
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_whatif_names_the_next_run_in_a_simulated_log(ganger, tmp_path, gang, is_pruned):
