@@ -11,6 +11,7 @@ from msgspec.json import encode
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.jobs.readers.batch import CronJobReader
@@ -41,6 +42,7 @@ from ganger.worker.object_views import record_of
 
 CRON_JOB: Final = CronJobReader.declared
 _PAGE: Final = 200
+_PROMPT_US: Final = 10 * SECOND
 _TYPES_WITH_OBJECTS: Final = ("Added", "GroupUpdated", "Deleted", "ObjectObserved", "ObjectGone")
 _OTHER_SERVICES: Final = ("DaemonSet", "Node", "RayService", "ReplicaSet", "ReplicationController")
 
@@ -169,16 +171,15 @@ class _Histories:
 
     def compare(self, rows: Sequence[JobRow]) -> Iterator[tuple[JobRow, Ref, Hashable]]:
         """Yield each of `rows`, which are in the order of the log, with its series and its likeness."""
-        subjects = [log_subject_of_job(row.ref) for row in rows]
-        own = self._read(subjects, position_before(rows[0], self._cut))
+        first = self._first_events_of_prompt_jobs(rows)
+        own = first | self._own_events([row for row in rows if row.id not in first])
         runs = []
-        for row, subject in zip(rows, subjects, strict=True):
-            after = position_before(row, self._cut)
-            events = [each for each in own.get(subject, ()) if each.position > after]
-            objects = self._objects_of(row, events)
-            runs.append((row, events, objects, self._further_subjects(row, objects)))
+        for row in rows:
+            objects = self._objects_of(row, own[row.id])
+            runs.append((row, objects, self._further_subjects(row, objects)))
         further = self._read({subject for *_, named in runs for subject in named})
-        for row, events, objects, named in runs:
+        own |= self._own_events([row for row, _, named in runs if named and row.id in first])
+        for row, objects, named in runs:
             ref = row.ref
             series = _series_or_creator_of(ref, objects)
             if objects and self._never_ends(objects[0].kind):
@@ -187,7 +188,7 @@ class _Histories:
             for subject in named:
                 history = further.get(subject, [])
                 objects += [each for each in objects_in(history) if each.subject == subject][-1:]
-                fates += [is_deleted_with(each, events) for each in history[-1:] if is_deletion(each)]
+                fates += [is_deleted_with(each, own[row.id]) for each in history[-1:] if is_deletion(each)]
             has_pods = any(each.kind not in GROUP_KINDS for each in objects)
             likeness = (
                 row.kind,
@@ -198,6 +199,36 @@ class _Histories:
                 *fates,
             )
             yield row, series, likeness if has_pods else ref
+
+    def _first_events_of_prompt_jobs(self, rows: Sequence[JobRow]) -> dict[str, list[ev.Event]]:
+        """Return by id the creation of each job that got its nodes too soon for an edit by its user."""
+        self._stop()
+        prompt = [row for row in rows if row.bound is not None and row.bound - row.created < _PROMPT_US]
+        intact = self._log.scan_positions(list(map(first_position_of, prompt)))
+        events = {
+            each.position: each
+            for each in decode_in_order(one for one in intact if isinstance(one, StoredEvent))
+        }
+        creations = {}
+        for row in prompt:
+            event = events.get(first_position_of(row))
+            if event is not None and _is_version_of(row.ref, event.payload):
+                creations[row.id] = [event]
+        return creations
+
+    def _own_events(self, rows: Sequence[JobRow]) -> dict[str, list[ev.Event]]:
+        """Return the history of each run, by its id."""
+        if not rows:
+            return {}
+        histories = self._read(
+            (log_subject_of_job(row.ref) for row in rows), position_before(rows[0], self._cut)
+        )
+        events = {}
+        for row in rows:
+            after = position_before(row, self._cut)
+            history = histories.get(log_subject_of_job(row.ref), ())
+            events[row.id] = [each for each in history if each.position > after]
+        return events
 
     def _never_ends(self, kind: str) -> bool:
         reader = readers_in(self._case.state)[kind]
@@ -263,6 +294,12 @@ class _Histories:
             if stored.type.endswith(types):
                 by_subject[subject].append(stored)
         return {subject: decode_in_order(events) for subject, events in by_subject.items()}
+
+
+def _is_version_of(job: Ref, payload: ev.Payload) -> bool:
+    if not isinstance(payload, ev.ObjectObserved) or job.kind in SCHEDULED_KINDS:
+        return False
+    return (payload.kind.partition(".")[0], payload.key) == (job.kind, job.key)
 
 
 def _pods_without_manifest(events: Sequence[ev.Event]) -> list[str]:

@@ -79,10 +79,11 @@ class StuckJobs:
 
     def earlier(self, rows: Iterable[JobRow]) -> Iterator[Victim]:
         period = self._period
+        first = max(period.since.now, period.end.cluster.log.head_before_start().at)
         tests = [
             test
             for row in rows
-            for begin, end in _waits_of(row, period)
+            for begin, end in _waits_of(row, first, period.end.now)
             for test in _tests_of_wait(row.ref, begin, end, self._recent)
             if end < period.end.now or not self._is_explained_from(row.ref, test.latest)
         ]
@@ -162,10 +163,8 @@ def _blame_once_for_equal_jobs(case: Case, search: HarmSearch) -> Blame:
     return case.cached(search_blame, blame_of)
 
 
-def _waits_of(row: JobRow, period: Period) -> Iterator[tuple[int, int]]:
-    """Yield the times in the period in which a job lacked nodes, with overlapping times joined."""
-    first = max(period.since.now, period.end.cluster.log.head_before_start().at)
-    last = period.end.now
+def _waits_of(row: JobRow, first: int, last: int) -> Iterator[tuple[int, int]]:
+    """Yield the times from `first` to `last` in which a job lacked nodes, with overlaps joined."""
     spans = [(row.created, row.bound or row.lifecycle.ended), *row.waits_after_stops]
     spans += ((each.begin, each.end) for each in row.waiting)
     joined: list[tuple[int, int]] = []

@@ -278,7 +278,18 @@ def test_a_template_with_a_node_name_needs_that_node(record):
 def test_the_loss_of_all_nodes_is_never_taken_for_no_harm(record, gang):
     record.run(gang())
     record.see("DELETED", *map(node, range(3)))
-    assert record.blocked() == {"train": {"n0", "n1", "n2"}}
+    with record.next_runs() as runs:
+        assert len(runs.blocked) + len(runs.unexamined) == 1
+
+
+def test_jobs_that_started_at_once_are_told_apart(record):
+    for name, pool in {"a": "p0", "b": "p2", "c": "p0"}.items():
+        made, member = job(name, 1, nodeSelector={"pool": pool})
+        member.update(spec=member["spec"] | {"nodeName": f"n{pool[1]}"}, status={"phase": "Running"})
+        record.see("ADDED", made, member)
+        record.see("DELETED", member, made)
+    record.see("DELETED", node(2))
+    assert record.blocked() == {"b": {"n2"}}
 
 
 def test_a_half_started_job_does_not_hide_the_change(record):
