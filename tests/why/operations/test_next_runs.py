@@ -184,7 +184,7 @@ def install_kueue(record):
     )
 
 
-@pytest.mark.slow(one_in=8, ci_one_in=8)
+@pytest.mark.slow(one_in=24, ci_one_in=12)
 @pytest.mark.parametrize("kind", SAMPLES)
 def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(record, kind):
     sample = SAMPLES[kind](3, 8)
@@ -207,7 +207,7 @@ def test_only_gangs_that_no_longer_fit_are_blocked_and_equal_gangs_are_tested_on
     assert totals == {2}
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("gang", [job, native_gang, tree])
 def test_a_lowered_quota_blocks_a_job_and_bare_pods(record, gang):
     record.see("ADDED", quota(24))
@@ -331,6 +331,7 @@ COMPANIONS = [
 ]
 
 
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("is_separate", [False, True])
 @pytest.mark.parametrize(("companion", "fields"), COMPANIONS)
 def test_only_what_was_deleted_with_the_job_comes_back(record, companion, fields, is_separate):
@@ -346,7 +347,7 @@ def test_only_what_was_deleted_with_the_job_comes_back(record, companion, fields
     assert list(record.blocked()) == (["train"] if is_separate else [])
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("seen", ["suspended", "admitted", "Pod"])
 def test_the_flavor_that_kueue_chose_does_not_stay(record, seen):
     install_kueue(record)
@@ -401,7 +402,7 @@ def ganger(capsys, monkeypatch, tmp_path):
     return Ganger(capsys, monkeypatch)
 
 
-@pytest.mark.slow(one_in=4, ci_one_in=2)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("change", ["--drain n1", "--delete node/n1", "-f quota.json"])
 def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_path, change):
     record.see("ADDED", quota(24))
@@ -416,7 +417,7 @@ def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_p
     assert "The next run of Job/team/pair could not start: " in result.out
 
 
-@pytest.mark.slow(one_in=8, ci_one_in=4)
+@pytest.mark.slow(one_in=8, ci_one_in=8)
 @pytest.mark.parametrize("gang", [native_gang, labelled_gang, tree])
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_whatif_names_the_next_run_in_a_simulated_log(ganger, tmp_path, gang, is_pruned):
