@@ -57,6 +57,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """The object that was created or deleted."""
     pods: tuple[str, ...] = ()
     """The keys of the Pods by which a service grew, or that got larger."""
+    rollout: tuple[tuple[str, int], ...] = ()
+    """For larger Pods: each node that got one, and the time of its first, even if that Pod is gone."""
     pods_before: int = 0
     """How many Pods that service had before."""
     pods_after: int = 0

@@ -96,8 +96,11 @@ def enlargements_of(
     joined: dict[object, Change] = {}
     for change in sorted(changes, key=lambda change: change.position):
         likeness = change.fields, change.writer, change.taken_back is None
-        first = joined.get(likeness)
-        joined[likeness] = change if first is None else replace(first, pods=first.pods + change.pods)
+        first = joined.setdefault(likeness, change)
+        if first is not change:
+            joined[likeness] = replace(
+                first, pods=first.pods + change.pods, rollout=first.rollout + change.rollout
+            )
     return list(joined.values())
 
 
@@ -148,8 +151,20 @@ def _changes_of_role(
                 writer=moment.writer,
                 fields=(FieldChange(("requests", resource), before, to_quantity(resource, new.amount)),),
                 pods=tuple(larger) if end is None else (),
+                rollout=_rollout_of(new, resource, steps, pods),
                 taken_back=end,
             )
+
+
+def _rollout_of(
+    size: _Size, resource: str, steps: Iterable[_Step], pods: Sequence[DatedPod]
+) -> tuple[tuple[str, int], ...]:
+    first_times: dict[str, int] = {}
+    for moment, index, requests in steps:
+        has_size = requests is not None and requests.get(resource) == size.amount
+        if has_size and moment.position >= size.moment.position and (node := pods[index].node):
+            first_times.setdefault(node, moment.at)
+    return tuple(first_times.items())
 
 
 def request_of(pod: Pod, resource: str) -> int:

@@ -136,7 +136,8 @@ def _made_pod_that_preempted(change: Change, stop: Stop, end: Case) -> bool:
     if change.ref.subject != stop.preemptor:
         return False
     pods = filter(None, map(end.state.pods.get, change.pods))
-    return any(pod.node in stop.nodes and abs(pod.created_us - stop.at) <= SLOW_END_US for pod in pods)
+    arrivals = [*change.rollout, *((pod.node, pod.created_us) for pod in pods)]
+    return any(node in stop.nodes and abs(at - stop.at) <= SLOW_END_US for node, at in arrivals)
 
 
 def _is_just_before(change: Change, stop: Stop) -> bool:

@@ -10,8 +10,9 @@ from ganger.why.operations.listing import list_changes
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.stopped_jobs.cluster import PlayedCluster
-from support.stopped_jobs.disruptions import evict_for_taint
+from support.stopped_jobs.disruptions import evict_for_taint, mark_as_victim
 from support.stopped_jobs.jobs import BatchJob, QueuedJob, create_queue
+from support.week.cluster import daemon_set_of
 
 HOUR = 3600
 
@@ -113,3 +114,34 @@ def test_only_the_time_of_the_stop_decides_whether_it_is_in_the_period(played, s
 
     assert len(stopping_operations(since=played.now - HOUR)) == 1
     assert stopping_operations(since=played.now - 30) == []
+
+
+@pytest.mark.slow
+def test_slow_rollout_has_stopped_a_job_although_its_pods_were_replaced_since(played, stopping_operations):
+    job = running(played)
+    victim = job.pods[0]
+    node = victim["spec"]["nodeName"]
+    other = next(name for name in played.nodes if name != node)
+    daemons = {}
+
+    def replace_daemon(name, cpu, preempted=None):
+        if name in daemons:
+            played.delete_pod(daemons[name])
+        owner = daemon_set_of("agent", cpu)
+        fields = {"spec": owner["spec"]["template"]["spec"], "status": {"phase": "Pending"}}
+        daemons[name] = played.create("Pod", f"agent-{played.random_suffix()}", owner=owner, **fields)
+        if preempted:
+            mark_as_victim(played, preempted, daemons[name])
+            played.delete_pod(preempted)
+        played.bind_pod(daemons[name], name)
+        played.run_pod(daemons[name])
+        played.wait(HOUR)
+
+    replace_daemon(other, "1")
+    replace_daemon(node, "1")
+    replace_daemon(other, "6")
+    replace_daemon(node, "6", preempted=victim)
+    replace_daemon(node, "6")
+
+    (summary,) = stopping_operations()
+    assert "from 1 to 6" in summary
