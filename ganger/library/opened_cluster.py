@@ -202,7 +202,7 @@ class OpenedCluster:
         With `position`, return that operation with its changes and remedies. If `any_hurt` is false, also
         read `unexamined`, which says what a gap, a prune or `deadline` seconds left out.
         """
-        if position is not None and not (isinstance(position, int) and position > 0):
+        if position is not None and (type(position) is not int or position < 1):
             raise CannotDo(f"position: {position!r} must be a whole number, at least 1")
         with self._locked_backend() as questions:
             period = _parse_period(since, until)

@@ -150,6 +150,23 @@ def _changes_of_job(case: Case) -> Iterator[Change]:
             yield _change_at(edit, kind, run.ref, fields, last.ref)
 
 
+def changes_before_next_run(case: Case) -> Iterator[Change]:
+    """Yield how a CronJob's template differs from that of its last Job that started."""
+    if case.ref.kind != _CRON_JOB.kind.name:
+        return
+    templates = read_job_versions(case, case.ref, READER_OF[_CRON_JOB.name])
+    reader = READER_OF[BatchJobReader.declared.name]
+    runs = read_job_versions(case, case.ref, reader)[-MAX_RUNS:] if templates[1:] else []
+    last = next((each for each in reversed(runs) if has_started(case, reader, each)), None)
+    if last is None:
+        return
+    used = next(each for each in templates if each.end > last.event.position)
+    for fields in written_differences(_CRON_JOB.name, used.manifest, templates[-1].manifest):
+        of_template = tuple(each for each in fields if each.path[: len(_JOB_TEMPLATE)] == _JOB_TEMPLATE)
+        if of_template and (edit := _event_that_set(of_template[0], templates)):
+            yield _change_at(edit, _CRON_JOB.name, case.ref, of_template, last.ref)
+
+
 def _versions_of_runs(case: Case) -> Sequence[JobVersion]:
     """Return the versions of the job and of its other runs, the oldest first."""
     run = _present_run(case)
@@ -343,7 +360,7 @@ def job_undo_edits(case: Case, changes: Sequence[Change]) -> tuple[Edit, ...]:
         else:
             of_job += change.fields
     if of_job:
-        edits += _edits_of_job(case, of_job)
+        edits += (*_edits_of_job(case, of_job), *_edits_of_cron_job(case, of_job))
     return tuple(edits)
 
 
@@ -360,8 +377,11 @@ def _edits_of_job(case: Case, fields: Sequence[FieldChange]) -> Iterator[Edit]:
     else:
         yield from _resubmission_edits(case)
     yield ChangeObject(run.declared.name, run.ref.key, partial(_undo_fields, fields))
-    top = case.job.parts[0]
-    if top.declared is _CRON_JOB and top.facts is not None:  # its missing Pods come from its own template
+
+
+def _edits_of_cron_job(case: Case, fields: Sequence[FieldChange]) -> Iterator[Edit]:
+    """A CronJob's missing Pods come from its own template."""
+    if any(top.declared is _CRON_JOB and top.facts for top in case.job.parts[:1]):
         of_template = [structs.replace(each, path=(*_JOB_TEMPLATE, *each.path)) for each in fields]
         yield ChangeObject(_CRON_JOB.name, case.ref.key, partial(_undo_fields, of_template))
 

@@ -13,7 +13,7 @@ from ganger.domain.findings.changes import Action, Blame, Change
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.why.blame.harmless_changes import has_started_despite
-from ganger.why.blame.last_run import changes_since_last_run
+from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
 from ganger.why.blame.operations import lasting_changes, operations_of
 from ganger.why.blame.undoing import UndoneCopies
@@ -48,8 +48,8 @@ def blame_of(
         return Blame()
     try:
         logged = lasting_changes(real, budget.raise_if_stopped)
-        changes = [*logged.changes, *(() if logged_in else changes_since_last_run(case))]
-        changes = [change for change in changes if _may_concern(case, change)]
+        own = changes_before_next_run(real) if logged_in else changes_since_last_run(case)
+        changes = [change for change in (*logged.changes, *own) if _may_concern(case, change)]
         if not changes:
             return Blame(limits=logged.limits)
         later = ends_of_other_jobs(case, findings[0]).last_copy_with(case.ref).case_of(case)

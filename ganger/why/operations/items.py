@@ -77,7 +77,7 @@ class Changes(ChangesPart, frozen=True, kw_only=True):
     earlier_operations: tuple[ListedOperation, ...] = ()
     """The operations before the period that have hurt a job in it."""
     unexplained: tuple[HurtJob, ...] = ()
-    """The jobs that cannot start at the end of the period, and for which no change is to blame."""
+    """The jobs and next runs that cannot start at the end of the period, with no change to blame."""
     unexamined: tuple[str, ...] = ()
     """A sentence for each part that was not examined, as after a deadline. It may hide further harm."""
     notes: tuple[str, ...] = ()

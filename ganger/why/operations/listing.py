@@ -87,13 +87,20 @@ def _all_operations(period: Period, search: HarmSearch, *, with_harmless: bool) 
     in_period = [each for each in visible if each.is_in(period)]
     listed = [each for each in in_period if each.victims or with_harmless]
     earlier = [each for each in visible if each.victims and not each.is_in(period)]
-    unexplained = [each for each in victims if each.harm is JobHarm.CANNOT_START and not each.operations]
     return replace(
         _build_answer(period, [_render_account(each, search) for each in listed], search),
         other_operations=len(in_period) - len(listed),
         earlier_operations=tuple(_render_account(each, search) for each in earlier),
-        unexplained=tuple(_render_victim(each, search) for each in unexplained),
+        unexplained=tuple(_render_victim(each, search) for each in _unexplained(victims)),
     )
+
+
+def _unexplained(victims: Sequence[Victim]) -> Iterator[Victim]:
+    stuck = {each.job for each in victims if each.harm is JobHarm.CANNOT_START}
+    for victim in victims:
+        wanted = JobHarm.CANNOT_START if victim.job in stuck else JobHarm.NEXT_RUN
+        if victim.harm is wanted and not victim.operations:
+            yield victim
 
 
 def _one_operation(end: Case, since: Moment | None, position: int, search: HarmSearch) -> Changes:

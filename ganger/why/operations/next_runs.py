@@ -160,6 +160,10 @@ class _Search:
             hidden = self._blame(without_stuck_jobs(tested))
             ends_stuck_jobs = bool(hidden.changes)
             blame = hidden if hidden.changes or hidden.limits else blame
+        if equal[0].ref.kind == CRON_JOB.kind.name:  # each has its own edits to blame
+            for other in equal[1:]:
+                self.test([other])
+            equal = equal[:1]
         remedies: list[Remedy] = []
         repeats = run.has_earlier_pods
         for job in equal:

@@ -103,7 +103,7 @@ class Resubmission:
 
     @cached_property
     def _job_object(self) -> RunObject | None:
-        last = self._run and self._run.job
+        last = None if self._run is None else self._run.job
         state = self._logged.state
         if self._job.ref.kind == CRON_JOB.kind.name:
             manifest = state.read_objects[CRON_JOB.name][self._job.ref.key].manifest
@@ -265,7 +265,7 @@ def _template_of(pod: RunObject) -> Manifest:
 
 def _stand_in_job(ref: Ref, pods: Sequence[RunObject]) -> RunObject:
     """Return a JobSet that needs `pods` all at once."""
-    roles = []
+    roles: list[Manifest] = []
     for template, number in Counter(canonical_json(_template_of(pod)) for pod in pods).items():
         spec = {"parallelism": number, "completions": number, "template": decode(template)}
         roles.append({"name": f"pods{len(roles) or ''}", "replicas": 1, "template": {"spec": spec}})

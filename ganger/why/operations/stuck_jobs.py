@@ -16,6 +16,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical_json
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
 from ganger.domain.workloads.jobs.reader import is_active
@@ -105,27 +106,31 @@ class StuckJobs:
         return bool(ends) and max(ends) <= time
 
     def _new_victim(self, many: ManyJobs, job: Ref, harm: JobHarm) -> Victim | None:
-        """Return the job if it is stuck, unless an earlier search has found the same cause and operations."""
+        victim = None
         with self._search.examining(job):
-            case = many.case_of(job)
-            if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
-                return None
-            case, findings = many.run_checks(case)
-            shown, prospect = shown_findings_and_prospect(case, findings)
-            if prospect is None or prospect.outlook is not Outlook.STUCK:
-                return None
-            cause = shown[0].summary
-            if any(each.cause == cause and self._holds_at(each, case.now) for each in self._found[job]):
-                return None
-            blame = _blame_once_for_equal_jobs(case, self._search) if prospect.needs_repair else Blame()
-            if CUT_SHORT in blame.limits:
-                self._search.note_doubts(job, [CUT_SHORT])
-                return None
-            at = Moment(case.state.position, case.now)
-            victim = Victim(job, harm, at, cause, blame.operations, detail=main_detail_of(shown[0]))
-            self._found[job].append(victim)
-            return victim
-        return None
+            victim = self._test(many, job, harm)
+        return victim
+
+    def _test(self, many: ManyJobs, job: Ref, harm: JobHarm) -> Victim | None:
+        """Return the job if it is stuck, unless an earlier search has found the same cause and operations."""
+        case = many.case_of(job)
+        if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
+            return None
+        case, findings = many.run_checks(case)
+        shown, prospect = shown_findings_and_prospect(case, findings)
+        if prospect is None or prospect.outlook is not Outlook.STUCK:
+            return None
+        cause = shown[0].summary
+        if any(each.cause == cause and self._holds_at(each, case.now) for each in self._found[job]):
+            return None
+        blame = _blame_once_for_equal_jobs(case, self._search) if prospect.needs_repair else Blame()
+        if CUT_SHORT in blame.limits:
+            self._search.note_doubts(job, [CUT_SHORT])
+            return None
+        at = Moment(case.state.position, case.now)
+        victim = Victim(job, harm, at, cause, blame.operations, detail=main_detail_of(shown[0]))
+        self._found[job].append(victim)
+        return victim
 
     def _holds_at(self, victim: Victim, time: int) -> bool:
         """Whether the victim's operations are in effect at `time`. That none was found holds for a day."""
@@ -228,7 +233,7 @@ def _may_block(change: Change, case: Case) -> bool:
 def _rules_of_job(case: Case) -> bytes:
     """Return the JSON of a job's objects, and of the cluster-wide objects that can select nodes for it."""
     job = case.job
-    records = (*job.groups, *{pod.spec.shape: pod for pod in job.pods}.values())
+    records: tuple[Group | Pod, ...] = (*job.groups, *{pod.spec.shape: pod for pod in job.pods}.values())
     own = [*case.manifests_at([each.manifest for each in records]).values()]
     own += (part.manifest for part in job.parts if part.manifest)
     return canonical_json(own) + case.cached_for_all_jobs(_cluster_wide_objects)

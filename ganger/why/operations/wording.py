@@ -52,7 +52,11 @@ def _distinct_subjects(jobs: Iterable[HurtJob]) -> list[str]:
 
 def group_by_harm(operation: ListedOperation) -> list[SameHarm]:
     """Group the victims of an operation, the worst harm first."""
-    groups = ([each for each in operation.hurt if each.harm is harm] for harm in JobHarm)
+    return _by_harm(operation.hurt)
+
+
+def _by_harm(hurt: Sequence[HurtJob]) -> list[SameHarm]:
+    groups = ([each for each in hurt if each.harm is harm] for harm in JobHarm)
     return [SameHarm(jobs) for jobs in groups if jobs]
 
 
@@ -130,7 +134,8 @@ class ChangesWording:
         if not self._answer.unexplained:
             return ""
         lead = "No examined change" if self._answer.unexamined else "No change"
-        return f"{lead} explains why {SameHarm(self._answer.unexplained).describe()}."
+        harms = (each.describe() for each in _by_harm(self._answer.unexplained))
+        return f"{lead} explains why {', or why '.join(harms)}."
 
     def others(self) -> str:
         """Count the operations without victims; empty if there are none, or the headline counts them."""

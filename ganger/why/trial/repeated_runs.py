@@ -5,8 +5,6 @@ A job comes back without Pods, which `job_submission.py` then makes. Bare Pods c
 
 from collections.abc import Iterable, Iterator, Sequence
 from copy import deepcopy
-from functools import reduce
-from operator import getitem
 from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
@@ -67,7 +65,9 @@ def create_job_again(trial: Trial, job: RunObject, companions: Sequence[RunObjec
     suspended = read_job_facts(reader, manifest).suspended
     is_queued = bool(queue_name_of(manifest)) and has_cluster_queues(trial.state)
     if suspended and not is_queued:
-        parent: Any = reduce(getitem, suspended[:-1], manifest)
+        parent: Any = manifest
+        for step in suspended[:-1]:
+            parent = parent[step]
         del parent[suspended[-1]]
     manifest = with_pod_count_summary(reader, manifest, read_job_facts(reader, manifest))
     trial.apply_events([_creation_event(job, manifest)])

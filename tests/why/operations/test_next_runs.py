@@ -11,11 +11,14 @@ from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.workloads.user_job_kinds import parse_job_kinds
+from ganger.history.times.moments import Moment
 from ganger.report.projection import build_projection
 from ganger.testing.manifests import GPU, composite, group, group_with_pods
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.operations.listing import list_changes
 from ganger.why.operations.next_runs import NONE_TESTED, blocked_next_runs
+from ganger.why.operations.wording import ChangesWording
 from support.commands.cli_world import Ganger
 from support.objects import devices
 from support.objects.job_objects import condition, new_job, owned
@@ -306,6 +309,28 @@ def test_a_cron_job_counts_without_a_run_unless_it_is_suspended(record, is_suspe
     record.see("ADDED", new_job("CronJob", schedule="0 0 1 6 *", suspend=is_suspended, jobTemplate=template))
     record.see("DELETED", node(2))
     assert record.blocked() == ({} if is_suspended else {"train": {"n2"}})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_run", [True, False])
+def test_a_cron_job_that_outgrew_the_cluster_is_named_before_its_run(record, tmp_path, has_run):
+    cron_job = new_job("CronJob", schedule="0 0 1 6 *", jobTemplate={"spec": job()[0]["spec"]})
+    record.see("ADDED", cron_job)
+    if has_run:
+        run = job()
+        owned(run[0], cron_job)
+        record.run(run)
+    cron_job["spec"]["jobTemplate"] = {"spec": job(size=4)[0]["spec"]}
+    record.see("MODIFIED", cron_job)
+
+    with observed(tmp_path, record.changes) as cluster:
+        answer = list_changes(cluster, until=Moment(cluster.position, cluster.state.at))
+        if has_run:
+            (edit,) = list_changes(cluster, position=answer.operations[0].position).operations
+            assert "parallelism 3" in edit.summary
+            assert edit.hurt[0].remedy.proved, edit
+    unexplained = "" if has_run else "No change explains why the next run of team/train cannot start."
+    assert (answer.any_hurt, ChangesWording(answer).unexplained()) == (has_run, unexplained)
 
 
 def test_jobs_of_a_hidden_or_deleted_namespace_are_left_out(record):
