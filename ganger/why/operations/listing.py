@@ -216,7 +216,7 @@ def _build_answer(period: Period, operations: Sequence[ListedOperation], search:
         any_hurt=bool(harms - {JobHarm.IF_SUBMITTED_AGAIN}),
         operations=tuple(operations),
         unexamined=(*search.unexamined(), *unrecorded_parts(period)),
-        notes=tuple(notes_on(period)),
+        notes=(*search.notes(), *notes_on(period)),
     )
 
 

@@ -75,7 +75,10 @@ class StuckJobs:
         many = ManyJobs(end.cluster, end.state, end.now, common=end.common)
         jobs = [job for job in all_jobs(end.cluster, end.state, None) if self._search.sees(job.subject)]
         for job in self._search.until_deadline("present jobs", jobs):
-            if victim := self._new_victim(many, job, JobHarm.CANNOT_START):
+            victim = None
+            with self._search.examining(job):
+                victim = self._new_victim(many, job, JobHarm.CANNOT_START)
+            if victim is not None:
                 yield victim._replace(first_remedy=partial(_first_remedy_of, end, job))
 
     def earlier(self, rows: Iterable[JobRow]) -> Iterator[Victim]:
@@ -95,9 +98,12 @@ class StuckJobs:
             state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
             many = ManyJobs(cluster, state, now)
             for job in dict.fromkeys(test.job for test in due if _is_needed(test, many.case_of(test.job))):
-                if victim := self._new_victim(
-                    many, top_owner_of(cluster, state, job), JobHarm.COULD_NOT_START
-                ):
+                victim = None
+                with self._search.examining(job):
+                    victim = self._new_victim(
+                        many, top_owner_of(cluster, state, job), JobHarm.COULD_NOT_START
+                    )
+                if victim is not None:
                     yield victim
 
     def _is_explained_from(self, job: Ref, time: int) -> bool:
@@ -106,18 +112,14 @@ class StuckJobs:
         return bool(ends) and max(ends) <= time
 
     def _new_victim(self, many: ManyJobs, job: Ref, harm: JobHarm) -> Victim | None:
-        victim = None
-        with self._search.examining(job):
-            victim = self._test(many, job, harm)
-        return victim
-
-    def _test(self, many: ManyJobs, job: Ref, harm: JobHarm) -> Victim | None:
         """Return the job if it is stuck, unless an earlier search has found the same cause and operations."""
         case = many.case_of(job)
         if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
             return None
         case, findings = many.run_checks(case)
         shown, prospect = shown_findings_and_prospect(case, findings)
+        if prospect is not None and prospect.outlook is Outlook.UNKNOWN and harm is JobHarm.CANNOT_START:
+            self._search.undecided.append(job)
         if prospect is None or prospect.outlook is not Outlook.STUCK:
             return None
         cause = shown[0].summary

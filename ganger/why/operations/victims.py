@@ -42,6 +42,7 @@ class HarmSearch:
         self.is_late = is_late
         self.on_progress = on_progress
         self.sentences: list[str] = []
+        self.undecided: list[Ref] = []
         self._late_parts: list[str] = []
         self._jobs_by_reason: defaultdict[str, dict[str, None]] = defaultdict(dict)
 
@@ -81,3 +82,8 @@ class HarmSearch:
         for reason, jobs in self._jobs_by_reason.items():
             yield f"A change that hurt {first_few(list(jobs))} may be missing: {reason}."
         yield from self.sentences
+
+    def notes(self) -> Iterator[str]:
+        if self.undecided:
+            jobs = first_few([job.key for job in self.undecided])
+            yield f"ganger cannot tell whether {jobs} can start, so it blames no change; ask `ganger why`."

@@ -139,3 +139,9 @@ def test_daemon_set_is_not_hurt_by_the_loss_of_a_node(sqlite_store, kind, is_hur
 
     answer = list_changes(record.cluster)
     assert (answer.any_hurt, answer.unexplained) == (is_hurt, ())
+
+
+def test_job_that_why_cannot_judge_is_named_in_a_note(record):
+    record.put(pod("odd", resourceClaims=[{"name": "gpu", "resourceClaimName": "unread"}]))
+
+    assert "cannot tell whether default/odd can start" in list_changes(record.cluster).notes[0]
