@@ -99,7 +99,7 @@ class ContinuedLog(EventLog, ABC):
         common = self._clamp_to_branch_point(until)
         yield from self.trunk.events_with_their_subject(names, after=after, until=common)
         for name in names:
-            positions = self._positions_by_subject().get(name, ())
+            positions = tuple(self._positions_by_subject().get(name, ()))
             yield from ((name, self._event_at(each)) for each in positions if after < each <= until)
 
     def events_of_type(

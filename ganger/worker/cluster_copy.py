@@ -6,6 +6,8 @@ where the real log has other events, or none. So whoever has the State of a copy
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import takewhile
+from operator import is_
 from typing import NoReturn
 
 from ganger.domain.errors import CorruptLog
@@ -33,13 +35,40 @@ def folding_simulated_events() -> Iterator[None]:
         raise SimulationError(f"on a copy of the cluster, {error.fault}") from error
 
 
+class SubjectIndex:
+    """The positions of a copy's events by their subjects, for the copy that asked last.
+
+    The copies of one search share it, since they mostly differ in their last few events. Not thread-safe.
+    """
+
+    def __init__(self) -> None:
+        self._events: Sequence[Event] = ()
+        self._positions: dict[str, list[int]] = {}
+
+    def of(self, events: Sequence[Event]) -> Mapping[str, Sequence[int]]:
+        """Return the index of `events`, which must not change. It is valid until the next call."""
+        if events is self._events:
+            return self._positions
+        common = sum(takewhile(bool, map(is_, events, self._events)))
+        for event in self._events[common:]:
+            for subject in subjects_of_event(event.payload):
+                self._positions[subject].pop()
+                if not self._positions[subject]:
+                    del self._positions[subject]
+        for event in events[common:]:
+            for subject in subjects_of_event(event.payload):
+                self._positions.setdefault(subject, []).append(event.position)
+        self._events = events
+        return self._positions
+
+
 class ClusterCopy(Cluster):
     """The read-only cluster in which `events` follow those of `source`, and lead to `state`.
 
     There must be an event. `source` may be a copy itself.
     """
 
-    def __init__(self, source: Cluster, events: Sequence[Event], state: State) -> None:
+    def __init__(self, source: Cluster, events: Sequence[Event], state: State, index: SubjectIndex) -> None:
         earlier: Sequence[Event] = ()
         if isinstance(source, ClusterCopy):
             earlier = source._events[: max(events[0].position - 1 - source.copied_at, 0)]
@@ -47,7 +76,7 @@ class ClusterCopy(Cluster):
         self._events: Sequence[Event] = [*earlier, *events]
         self.copied_at = self._events[0].position - 1
         assert self.copied_at + len(self._events) == state.position, "the State belongs to another copy"
-        log = _LogOfCopy(self._original.log, self._events)
+        log = _LogOfCopy(self._original.log, self._events, index)
         super().__init__(log, None, clock=VirtualClock(state.at), is_lazy=True)
         self._state = state
 
@@ -72,10 +101,10 @@ class ClusterCopy(Cluster):
 class _LogOfCopy(ContinuedLog):
     """A search makes thousands of copies, and reads few events. So it encodes and indexes them on demand."""
 
-    def __init__(self, trunk: EventLog, events: Sequence[Event]) -> None:
+    def __init__(self, trunk: EventLog, events: Sequence[Event], index: SubjectIndex) -> None:
         super().__init__(trunk, events[0].position - 1)
         self._events = events
-        self._index: dict[str, list[int]] = {}
+        self._index = index
 
     def head(self) -> LogHead:
         return LogHead(self._events[-1].position, b"", self._events[-1].at)
@@ -87,8 +116,4 @@ class _LogOfCopy(ContinuedLog):
         return encode_without_hash(self._events[position - self._branch_point - 1])
 
     def _positions_by_subject(self) -> Mapping[str, Sequence[int]]:
-        if not self._index:
-            for event in self._events:
-                for subject in subjects_of_event(event.payload):
-                    self._index.setdefault(subject, []).append(event.position)
-        return self._index
+        return self._index.of(self._events)

@@ -35,7 +35,7 @@ from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import waiting_entity
 from ganger.why.trial.setbacks import extend_node_skips_and_pauses, is_termination_overdue
 from ganger.worker.cluster import Cluster
-from ganger.worker.cluster_copy import ClusterCopy, folding_simulated_events
+from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex, folding_simulated_events
 from ganger.worker.object_views import manifest_in
 
 if TYPE_CHECKING:
@@ -62,6 +62,7 @@ class Trial:
         self._first = state.position + 1
         self._events: list[Event] = []
         self._logged: dict[int, Mapping[str, Any]] = {}
+        self._index = SubjectIndex()
         self._owns_state = False
         self._uids = 0
 
@@ -69,7 +70,7 @@ class Trial:
     def cluster(self) -> Cluster:
         """The cluster to which `state` belongs now: its log has the Trial's events."""
         if self._cluster is None:
-            self._cluster = ClusterCopy(self._source, self._events, self.state)
+            self._cluster = ClusterCopy(self._source, self._events, self.state, self._index)
         return self._cluster
 
     @property
