@@ -108,6 +108,8 @@ class PodFollower:
     def add_sign(self, key: str, uid: str, sign: StopSign) -> PodLife | None:
         """Give a sign of the last event to its Pod, and return that Pod's life; None for an unknown Pod."""
         life = self.by_uid.get(uid) if uid else self.present.get(key)
+        if life is None and uid == key and key in self.present and self.present[key].created < sign.at:
+            life = self.present[key]  # the taint manager's Event has only the Pod's name
         if life is None:
             return None
         node = self.nodes.get(life.node, NO_TROUBLE)

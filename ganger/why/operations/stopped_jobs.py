@@ -9,17 +9,19 @@ from ganger.domain.findings.changes import Action, Change, ListItem, Operation
 from ganger.domain.findings.stops import OWN_FAILURES, POD_LIMITS, SLOW_END_US, Stop, StopCause, StopDetail
 from ganger.domain.kube import kinds
 from ganger.domain.kube.taints import AUTOSCALER_TAINTS, NO_EXECUTE
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.stops import stops_of_job
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
+from ganger.report.tracked_pods import SERVICE_PREFIXES
 from ganger.why.case.case import Case
 from ganger.why.operations.items import JobHarm
 from ganger.why.operations.period import Period
 from ganger.why.operations.victims import HarmSearch, Victim
 
 _WATCH_SKEW_US: Final = 5 * SECOND
+_LONGEST_MOVE_US: Final = 300 * SECOND
 
 _Rule: TypeAlias = Callable[[Change, Stop], bool]
 """Tells whether a change can have caused a stop."""
@@ -39,7 +41,9 @@ def stopped_jobs(
         with search.examining(row.ref):
             stops = _stops_of_run(period.end, row, runs_by_job[row.ref])
         for stop in stops:
-            if stop.position > period.since.position and (operation := suspects.cause_of(stop, period.end)):
+            if stop.position <= period.since.position or _only_moved_service(stop, row):
+                continue
+            if operation := suspects.cause_of(stop, period.end):
                 cause = ("it ", *describe_stop(stop))
                 yield Victim(row.ref, JobHarm.STOPPED, Moment(stop.position, stop.at), cause, (operation,))
 
@@ -49,6 +53,17 @@ def _was_stopped_from_outside(row: JobRow, period: Period) -> bool:
     since = period.since.now - LOG_DELAY_US
     return any(
         since <= stop.at <= period.end.now and stop.cause not in OWN_FAILURES for stop in row.dated_stops
+    )
+
+
+def _only_moved_service(stop: Stop, row: JobRow) -> bool:
+    """Whether a service without GPUs was drained, and soon ran again. Nearly every drain does that."""
+    is_orderly = stop.cause in (StopCause.DRAINED, StopCause.SCALED_DOWN)
+    if not is_orderly or row.gpus or not row.ref.subject.startswith(SERVICE_PREFIXES):
+        return False
+    due = stop.at + _LONGEST_MOVE_US
+    return not any(
+        begin <= stop.at + LOG_DELAY_US and due < (end or LATEST) for begin, end in row.waits_after_stops
     )
 
 

@@ -6,12 +6,14 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from ganger.history.times.moments import Moment
+from ganger.replay.exporting.retention import prune
 from ganger.why.operations.listing import list_changes
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from support.questions.creating import spec_of
 from support.stopped_jobs.cluster import PlayedCluster
 from support.stopped_jobs.disruptions import evict_for_taint, mark_as_victim
-from support.stopped_jobs.jobs import BatchJob, QueuedJob, create_queue
+from support.stopped_jobs.jobs import BatchJob, Deployment, QueuedJob, StatefulSet, create_queue
 from support.week.cluster import daemon_set_of
 
 HOUR = 3600
@@ -24,11 +26,13 @@ def played(sqlite_store):
 
 @pytest.fixture
 def stopping_operations(sqlite_store, played):
-    def summaries(since=None):
+    def summaries(since=None, pruned_to=0):
         played.wait(60)
         played.add_node()  # a record ends at its last change
         played.wait(0)
         cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
+        if pruned_to:
+            prune(cluster, pruned_to)
         begin = since and Moment(cluster.log.position_at(since * SECOND), since * SECOND)
         operations = list_changes(cluster, begin).operations
         return [each.summary for each in operations if any(job.harm == "stopped" for job in each.hurt)]
@@ -63,6 +67,32 @@ def test_stop_without_a_change_behind_it_blames_nothing(played, stopping_operati
     assert stopping_operations() == []
 
 
+@pytest.mark.parametrize(
+    ("kind", "cause", "wait", "is_hurt"),
+    [
+        (Deployment, "drained", 60, False),
+        (StatefulSet, "scaledDown", 60, False),
+        (Deployment, "drained", HOUR, True),
+        (StatefulSet, "drained", HOUR, True),
+        (Deployment, "nodeLost", 60, True),
+        (BatchJob, "drained", 60, True),
+    ],
+)
+def test_service_that_a_drain_only_moves_is_not_hurt(played, stopping_operations, kind, cause, wait, is_hurt):
+    class WithoutGpus(kind):
+        def create_objects(self):
+            self.size = 3
+            self.template = {"spec": spec_of({"cpu": "1"}, restartPolicy=self.restart_policy)}
+            return super().create_objects()
+
+        def draw_wait(self):
+            return wait
+
+    running(played, WithoutGpus).lose_member(cause)
+
+    assert bool(stopping_operations()) == is_hurt
+
+
 def test_eviction_belongs_to_its_taint_although_that_was_lifted(played, stopping_operations):
     victim = running(played).pods[0]
     played.update(played.node_of(victim), spec={"taints": [{"key": "repair", "effect": "NoExecute"}]})
@@ -71,6 +101,22 @@ def test_eviction_belongs_to_its_taint_although_that_was_lifted(played, stopping
     played.update(played.node_of(victim), spec={"taints": []})
 
     (summary,) = stopping_operations()
+    assert "repair:NoExecute" in summary
+
+
+def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(
+    sqlite_store, played, stopping_operations
+):
+    victim = running(played).pods[0]
+    cut = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND)).position
+    played.update(played.node_of(victim), spec={"taints": [{"key": "repair", "effect": "NoExecute"}]})
+    by_name = victim | {"metadata": victim["metadata"] | {"uid": ""}}  # as Kubernetes 1.34 refers to it
+    played.emit(by_name, "taint-eviction-controller", "TaintManagerEviction", "Marking for deletion Pod")
+    played.wait(1)
+    played.set_condition(victim, "DisruptionTarget", True, "DeletionByTaintManager", "")
+    played.delete_pod(victim)
+
+    (summary,) = stopping_operations(pruned_to=cut)
     assert "repair:NoExecute" in summary
 
 
