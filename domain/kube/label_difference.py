@@ -22,10 +22,12 @@ class LabelDifference(NamedTuple):
     lacked: tuple[Requirement, ...]
     met: tuple[Requirement, ...]
     nearest: Sequence[NodeFacts]
+    met_elsewhere: tuple[Requirement, ...] = ()
+    """Those of `lacked` that another node meets, and that are therefore spelt correctly."""
 
     def correct_typo(self, wanted: Requirement) -> Requirement | None:
         """Return the requirement with a likely typo corrected from the closest nodes' labels, or None."""
-        if wanted.operator != "In":
+        if wanted.operator != "In" or wanted in self.met_elsewhere:
             return None
         if values := {node.labels[wanted.key] for node in self.nearest if wanted.key in node.labels}:
             spelt = (value for each in wanted.values for value in sorted(values) if _is_typo(each, value))
@@ -60,7 +62,10 @@ def find_unmet_node_labels(shape: PodShape, nodes: Iterable[NodeFacts]) -> Label
             ).extend(some)
     every = (LabelDifference(lacked, met, nearest) for (lacked, met), nearest in nodes_by_result.items())
     best = min(every, key=lambda each: (len(each.lacked), -len(each.nearest)), default=None)
-    return best if best is not None and best.lacked else None
+    if best is None or not best.lacked:
+        return None
+    elsewhere = (one for one in best.lacked if any(one in met for _, met in nodes_by_result))
+    return best._replace(met_elsewhere=tuple(elsewhere))
 
 
 def _is_part_or_whole(written: str, real: str) -> bool:

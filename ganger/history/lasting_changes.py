@@ -106,6 +106,10 @@ def read_changes(week: RecentVersions, namespace: str | None) -> LoggedChanges:
         objects[version.kind, version.key].add(version)
     lasting = [change for each in objects.values() for change in each.lasting() if _can_stop_a_job(change)]
     histories = [each.history for each in objects.values() if each.history]
+    if namespace is not None:
+        deletions = list(_deletions_of_claims(week, prefix))
+        lasting += (each for each in deletions if each.taken_back is None)
+        histories += ([each] for each in deletions)
     return LoggedChanges(lasting, lambda: chain.from_iterable(map(_made_changes, histories)))
 
 
@@ -114,6 +118,23 @@ def _object_versions(week: RecentVersions, prefix: str | None) -> Iterator[Versi
         if kind.namespaced == (prefix is not None):
             subjects = week.log.subjects_with_prefix(f"{kind.name}/{prefix or ''}")
             yield from week.of_objects(name, (subject.partition("/")[2] for subject in subjects))
+
+
+def _deletions_of_claims(week: RecentVersions, prefix: str) -> Iterator[Change]:
+    """Yield the deletions of volume claims without an owner. All else in the life of a claim is routine."""
+    kind = kinds.PERSISTENT_VOLUME_CLAIM.name
+    subjects = week.log.subjects_with_prefix(f"{kind}/{prefix}")
+    claims: dict[str, Manifest] = {}
+    deletions: dict[str, Change] = {}
+    for version in week.of_objects(kind, (subject.partition("/")[2] for subject in subjects)):
+        if version.manifest is not None:
+            claims[version.key] = version.manifest
+            if deletion := deletions.pop(version.key, None):
+                yield replace(deletion, taken_back=version.event.at)
+        elif (claim := claims.pop(version.key, None)) and not claim["metadata"].get("ownerReferences"):
+            claim["metadata"].pop("deletionTimestamp", None)
+            deletions[version.key] = replace(_change(Action.DELETED, version, claim), manifest=claim)
+    yield from deletions.values()
 
 
 def _gang_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:

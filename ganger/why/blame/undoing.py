@@ -11,6 +11,8 @@ from ganger.domain.describing.field_changes import undo_field
 from ganger.domain.errors import Refused
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
 from ganger.domain.findings.edits import Configure, Manifest, ShrinkPod
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
+from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, Payload
 from ganger.domain.log.observed_events import ObjectGone, ObjectObserved
@@ -136,9 +138,20 @@ class UndoneCopies:
             restored = manifest_without(self._today[kind, key], changes)
             if restored != self._manifests[kind, key]:
                 events.append(_event_that_replaces(kind, key, self._manifests[kind, key], restored))
+                events += self._stand_in_volumes(kind, restored)
                 self._manifests[kind, key] = restored
         self._trial.apply_events(events)
         self._undone = wanted
+
+    def _stand_in_volumes(self, kind: str, claim: Manifest | None) -> Iterator[Payload]:
+        """Give a restored claim a volume that every node can use, if its own volume was deleted with it."""
+        if kind != PERSISTENT_VOLUME_CLAIM.name or claim is None:
+            return
+        name = claim.get("spec", {}).get("volumeName")
+        if name and record_of(self._trial.state, PERSISTENT_VOLUME.name, name) is None:
+            spec = {"claimRef": {each: claim["metadata"].get(each) for each in ("namespace", "name", "uid")}}
+            volume = {"metadata": {"name": name, "uid": uid_for_name(name)}, "spec": spec}
+            yield _event_that_replaces(PERSISTENT_VOLUME.name, name, None, volume)
 
     def _configuration_edits(self, by_object: dict[ObjectKey, list[Change]]) -> Iterator[Configure]:
         for (kind, key), changes in by_object.items():

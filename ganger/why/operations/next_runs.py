@@ -6,15 +6,18 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 
+from msgspec import structs
+
 from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.report.rows import JobRow
+from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
@@ -49,10 +52,15 @@ class BlockedRun:
     shared_remedies: list[Remedy] = field(repr=False)
     """The first remedy of an equal job, once it is known, unless it is about that job."""
 
-    @property
+    @cached_property
     def cause(self) -> Finding:
         """The cause that the end of other jobs does not lift."""
-        return prospect_of(self.case, self.findings).remains or self.findings[0]
+        prospect = prospect_of(self.case, self.findings)
+        cause = prospect.remains or self.findings[0]
+        if cause.shortage is None:
+            return cause
+        as_submitted = [structs.replace(self.findings[0], status=Effect.BLOCKS), *self.findings[1:]]
+        return lasting_cause_first(self.case, as_submitted, prospect)[0]
 
     def first_remedy(self, budget: SearchBudget) -> Remedy | None:
         """Return the remedy that `why` would show first; None if there is none."""

@@ -15,6 +15,7 @@ from ganger.domain.findings.edits import ChangeObject, Configure, DeleteObject, 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.taints import (
     Taint,
     format_taint,
@@ -290,6 +291,8 @@ def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]
     remedy = partial(Remedy, subjects=(ref.subject,))
     if restored is None:
         return remedy(kind=Fix.UNDO_PROTECTION, phrase=("delete ", ref), edits=(DeleteObject(kind, ref.key),))
+    if kind == PERSISTENT_VOLUME_CLAIM.name:  # a new claim would not get the old volume, so there is no test
+        return remedy(kind=Fix.CREATE_OBJECT, phrase=("restore ", ref, " with its data"))
     if today is None:
         return remedy(
             kind=Fix.CREATE_OBJECT,

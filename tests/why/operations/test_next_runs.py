@@ -333,6 +333,44 @@ def test_a_cron_job_that_outgrew_the_cluster_is_named_before_its_run(record, tmp
     assert (answer.any_hurt, ChangesWording(answer).unexplained()) == (has_run, unexplained)
 
 
+@pytest.mark.parametrize("is_retained", [True, False])
+def test_the_deletion_of_its_volume_claim_is_to_blame(record, is_retained):
+    volume = thing("PersistentVolume", "disk", namespace="", spec={"capacity": {"storage": "1Gi"}})
+    claim = thing("PersistentVolumeClaim", "data", spec={"volumeName": "disk"}, status={"phase": "Bound"})
+    claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
+    unused = thing("PersistentVolumeClaim", "unused", spec={})
+    record.see("ADDED", volume, claim, unused)
+    record.run(job(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]))
+    claim["metadata"]["deletionTimestamp"] = CREATED
+    record.see("MODIFIED", claim)
+    record.see("DELETED", claim, unused)
+    if not is_retained:
+        record.see("DELETED", volume)
+    assert record.blocked() == {"train": {"data"}}
+
+
+def test_the_cause_of_a_next_run_does_not_sound_like_a_wait(record):
+    record.run(job())
+    daemon_set = thing("DaemonSet", "agent") | {"apiVersion": "apps/v1"}
+    record.start([owned(each, daemon_set) for each in pods("agent", 3, restartPolicy="Always")])
+    with record.next_runs() as runs:
+        assert "DaemonSets" in Audience("team").render(runs.blocked[0].cause.summary)
+
+
+def test_a_label_that_a_node_has_is_not_called_a_typo(record):
+    nodes = [node(index) for index in range(3)]
+    for each, pool in zip(nodes, ("train", "trains", "trains"), strict=True):
+        each["metadata"]["labels"] = {"pool": pool, "driver": "535"}
+    record.see("MODIFIED", *nodes)
+    record.run(job(size=1, nodeSelector={"pool": "train", "driver": "535"}))
+    nodes[0]["metadata"]["labels"]["driver"] = "550"
+    record.see("MODIFIED", nodes[0])
+    with record.next_runs() as runs:
+        assert "has pool=train (2 nodes have trains)" in Audience("team").render(
+            runs.blocked[0].cause.sentence
+        )
+
+
 def test_jobs_of_a_hidden_or_deleted_namespace_are_left_out(record):
     record.run(job())
     record.see("DELETED", node(2))
