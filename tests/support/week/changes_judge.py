@@ -75,7 +75,8 @@ class ChangesJudge(Judge):
         series = {each.subject: each for each in self.truth.series if each.runs and not each.cron_job}
         for harm in harms:
             if harm.operation and harm.operation.began < self.cut:
-                if harm.kind == CANNOT_START:
+                is_of_cron_job = harm.kind == NEXT_RUN and harm.job not in series
+                if harm.kind == CANNOT_START or is_of_cron_job:
                     yield harm._replace(operation=None)
             elif harm.kind in NEXT_RUNS and harm.job in series:
                 runs = series[harm.job].runs
