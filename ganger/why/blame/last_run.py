@@ -163,7 +163,11 @@ def changes_before_next_run(case: Case) -> Iterator[Change]:
     used = next(each for each in templates if each.end > last.event.position)
     for fields in written_differences(_CRON_JOB.name, used.manifest, templates[-1].manifest):
         of_template = tuple(each for each in fields if each.path[: len(_JOB_TEMPLATE)] == _JOB_TEMPLATE)
-        if of_template and (edit := _event_that_set(of_template[0], templates)):
+        # An older recorder left out the template's labels, so the Job decides whether a value is new.
+        is_new = any(
+            value_at(last.manifest, each.path[len(_JOB_TEMPLATE) :]) != each.after for each in of_template
+        )
+        if is_new and (edit := _event_that_set(of_template[0], templates)):
             yield _change_at(edit, _CRON_JOB.name, case.ref, of_template, last.ref)
 
 

@@ -7,13 +7,14 @@ from itertools import count
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.workloads.user_job_kinds import parse_job_kinds
 from ganger.history.times.moments import Moment
 from ganger.report.projection import build_projection
 from ganger.testing.manifests import GPU, composite, group, group_with_pods
+from ganger.why.blame.last_run import changes_before_next_run
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.operations.listing import list_changes
@@ -436,6 +437,21 @@ def test_a_cron_job_without_a_run_has_the_queue_of_its_template(record):
     record.see("ADDED", new_job("CronJob", schedule="0 0 1 6 *", jobTemplate=template))
     record.see("MODIFIED", cluster_queue(p1=4))
     assert record.blocked() == {"train": {"all"}}
+
+
+@pytest.mark.slow
+def test_labels_that_a_newer_recorder_adds_to_a_cron_job_are_no_edit(record, tmp_path):
+    run = job(size=1)
+    cron_job = new_job("CronJob", schedule="0 0 1 6 *", jobTemplate={"spec": run[0]["spec"]})
+    owned(run[0], cron_job)["metadata"]["labels"] = QUEUED
+    record.see("ADDED", cron_job)
+    record.run(run)
+    cron_job["spec"]["jobTemplate"]["metadata"] = {"labels": QUEUED}
+    record.see("MODIFIED", cron_job)
+
+    with observed(tmp_path, record.changes) as cluster:
+        case = Case(cluster, cluster.state, cluster.state.at, Ref("CronJob", "team", "train"))
+        assert list(changes_before_next_run(case)) == []
 
 
 def test_devices_that_were_not_read_leave_the_run_untested(record):
