@@ -18,11 +18,14 @@ from ganger.domain.findings.finding import Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.workloads.controllers.kueue import queue_name_of
 from ganger.domain.workloads.jobs.job_pod_group import uses_spec_scheduling
 from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
@@ -45,6 +48,7 @@ from ganger.why.trial.repeated_runs import (
 )
 from ganger.why.trial.trial import Trial
 
+_JOB_COUNT: Final = "count/jobs.batch"
 _STAGES_BEFORE_PODS: Final = (Stage.QUEUE, Stage.CREATION)
 _FIELDS_OF_CREATED_PODS: Final = ("nodeName", "overhead", "priority", "preemptionPolicy", "schedulingGroup")
 
@@ -75,7 +79,7 @@ class Resubmission:
 
     def test_on(self, cluster: Case) -> TestedRun:
         """Submit the run on a copy of `cluster`, which may be a changed copy itself."""
-        doubtful = TestedRun()
+        doubtful = TestedRun(doubt=_doubt_about_kept_jobs(replace(cluster, ref=self._job.ref)))
         try:
             for tested in self._tests(cluster):
                 if tested.case is not None:
@@ -182,6 +186,20 @@ def _labels_of_next_job(cron_job: Manifest, last: RunObject | None) -> dict[str,
     for manifest in (last.manifest if last else {}, template):
         labels |= (manifest.get("metadata") or {}).get("labels") or {}
     return labels
+
+
+def _doubt_about_kept_jobs(case: Case) -> Phrase:
+    """A CronJob keeps its finished Jobs, but its copy has none. The log lacks their time to live."""
+    if case.ref.kind != CRON_JOB.kind.name:
+        return ()
+    reader = readers_in(case.state)[BatchJobReader.declared.name]
+    for quota in case.objects(RESOURCE_QUOTA):
+        limit = parse_amounts(quota.get("spec", {}).get("hard") or {}).get(_JOB_COUNT)
+        jobs = filter(None, (facts_if_valid(reader, each) for each in case.objects(reader.declared)))
+        if limit is not None and sum(each.has_ended for each in jobs) >= limit:
+            ref = Ref(RESOURCE_QUOTA.kind.name, case.ref.namespace, quota["metadata"]["name"])
+            return (ref, f" has no {_JOB_COUNT} left, unless finished Jobs are deleted before then")
+    return ()
 
 
 def _is_of_kueue(group: RunObject) -> bool:

@@ -454,6 +454,17 @@ def test_labels_that_a_newer_recorder_adds_to_a_cron_job_are_no_edit(record, tmp
         assert list(changes_before_next_run(case)) == []
 
 
+@pytest.mark.parametrize("limit", [1, 2])
+def test_a_cron_job_is_in_doubt_if_finished_jobs_fill_their_quota(record, limit):
+    finished = job()[0] | {"status": {"conditions": [{"type": "Complete", "status": "True"}]}}
+    cron_job = new_job("CronJob", schedule="0 0 1 6 *", jobTemplate={"spec": finished["spec"]})
+    hard = {"hard": {"count/jobs.batch": str(limit)}}
+    quota = thing("ResourceQuota", "jobs", spec=hard, status=hard | {"used": {"count/jobs.batch": "1"}})
+    record.see("ADDED", cron_job, owned(finished, cron_job), quota)
+    with record.next_runs() as runs:
+        assert ("has no count/jobs.batch left" in "".join(runs.unexamined)) == (limit == 1)
+
+
 def test_devices_that_were_not_read_leave_the_run_untested(record):
     template, fields = COMPANIONS[0].values
     record.run([template, *job(**fields)])
