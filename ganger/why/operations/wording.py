@@ -131,11 +131,17 @@ class ChangesWording:
 
     def unexplained(self) -> str:
         """Name the stuck jobs for which no change is to blame; empty if there are none."""
-        if not self._answer.unexplained:
-            return ""
-        lead = "No examined change" if self._answer.unexamined else "No change"
-        harms = (each.describe() for each in _by_harm(self._answer.unexplained))
-        return f"{lead} explains why {', or why '.join(harms)}."
+        answer = self._answer
+        victims = {job.job for each in answer.operations for job in each.hurt}
+        sentences = []
+        if others := _by_harm([each for each in answer.unexplained if each.job not in victims]):
+            lead = "No examined change" if answer.unexamined else "No change"
+            sentences.append(f"{lead} explains why {', or why '.join(each.describe() for each in others)}.")
+        hurt = _by_harm([each for each in answer.unexplained if each.job in victims])
+        sentences += (
+            f"Now {each.describe()}, and no change was found whose undoing would help." for each in hurt
+        )
+        return " ".join(sentences)
 
     def others(self) -> str:
         """Count the operations without victims; empty if there are none, or the headline counts them."""

@@ -11,7 +11,9 @@ from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals import search_budget
 from ganger.why.operations import stuck_jobs
 from ganger.why.operations.listing import list_changes
+from support.commands.cli_world import Ganger
 from support.objects.job_objects import owned
+from support.paths import DATA
 from support.questions.creating import thing
 from support.running.changing_cluster import DAY_US, ChangingCluster
 
@@ -145,3 +147,10 @@ def test_job_that_why_cannot_judge_is_named_in_a_note(record):
     record.put(pod("odd", resourceClaims=[{"name": "gpu", "resourceClaimName": "unread"}]))
 
     assert "cannot tell whether default/odd can start" in list_changes(record.cluster).notes[0]
+
+
+def test_gang_that_lost_a_pod_with_its_node_is_not_said_to_be_unexplained(capsys, monkeypatch):
+    printed = Ganger(capsys, monkeypatch)("changes", "-f", str(DATA / "lives/tree-node-lost.jsonl.zst")).out
+    assert "lab/job was stopped" in printed
+    assert "Now lab/job cannot start, and no change was found whose undoing would help." in printed
+    assert "No change explains" not in printed
