@@ -95,10 +95,10 @@ class LoggedChanges(NamedTuple):
 
 def read_changes(week: RecentVersions, namespace: str | None) -> LoggedChanges:
     """Return the changes inside a namespace; for "" inside all, and for None of the cluster-wide objects."""
+    prefix = f"{namespace}/" if namespace else ""
     if namespace is None:
         versions = chain(week.of_nodes(), _object_versions(week, None), _configurations(week))
     else:
-        prefix = namespace and f"{namespace}/"
         versions = chain(_object_versions(week, prefix), _gang_versions(week, prefix))
     objects: dict[tuple[str, str], _ObjectChanges] = defaultdict(lambda: _ObjectChanges(week))
     for version in versions:
