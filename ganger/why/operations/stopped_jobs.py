@@ -4,11 +4,12 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
+from ganger.domain.describing.operations import OutageStage, outage_stage
 from ganger.domain.describing.stop_words import describe_stop
 from ganger.domain.findings.changes import Action, Change, ListItem, Operation
 from ganger.domain.findings.stops import OWN_FAILURES, POD_LIMITS, SLOW_END_US, Stop, StopCause, StopDetail
 from ganger.domain.kube import kinds
-from ganger.domain.kube.taints import AUTOSCALER_TAINTS, NO_EXECUTE
+from ganger.domain.kube.taints import NO_EXECUTE
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.stops import stops_of_job
@@ -108,13 +109,11 @@ def _was_in_effect(change: Change, stop: Stop) -> bool:
 
 
 def _began_drain(change: Change, _: Stop) -> bool:
-    is_cordon = any(field.path == ("spec", "unschedulable") and field.after for field in change.fields)
-    return is_cordon or any(taint["key"] in AUTOSCALER_TAINTS for taint in _new_taints(change))
+    return outage_stage(change) in (OutageStage.CORDON, OutageStage.SCALE_DOWN)
 
 
 def _lost_node(change: Change, _: Stop) -> bool:
-    is_deletion = change.kind == kinds.NODE.name and change.action is Action.DELETED
-    return is_deletion or _new_condition(change) in (("Ready", "False"), ("Ready", "Unknown"))
+    return outage_stage(change) in (OutageStage.FAILURE, OutageStage.DELETION)
 
 
 def _tainted(change: Change, stop: Stop) -> bool:
@@ -129,8 +128,6 @@ def _tainted(change: Change, stop: Stop) -> bool:
 
 
 def _pressed_kubelet(change: Change, stop: Stop) -> bool:
-    if stop.detail == StopDetail.SHUTDOWN:
-        return _lost_node(change, stop)
     name, status = _new_condition(change)
     return stop.detail not in POD_LIMITS and name.endswith("Pressure") and status == "True"
 

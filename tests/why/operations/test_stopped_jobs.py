@@ -4,7 +4,9 @@ from random import Random
 
 import pytest
 
+from ganger.domain.kube.kinds import DEVICE_TAINT_RULE
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.reporters.disruptions import NODE_SHUTDOWN_MESSAGE
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.retention import prune
 from ganger.why.operations.listing import list_changes
@@ -118,6 +120,25 @@ def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(
 
     (summary,) = stopping_operations(pruned_to=cut)
     assert "repair:NoExecute" in summary
+
+
+def test_eviction_for_a_device_belongs_to_the_rule_that_tainted_it(played, stopping_operations):
+    victim = running(played).pods[0]
+    spec = {"deviceSelector": {}, "taint": {"key": "repair", "effect": "NoExecute"}}
+    played.create("DeviceTaintRule", "repair", api=DEVICE_TAINT_RULE.api_version, namespace="", spec=spec)
+    played.set_condition(victim, "DisruptionTarget", True, "DeletionByDeviceTaintManager")
+    played.delete_pod(victim)
+
+    assert stopping_operations() == ["DeviceTaintRule repair was created"]
+
+
+def test_shutdown_belongs_to_the_failure_of_the_node(played, stopping_operations):
+    victim = running(played).pods[0]
+    played.set_condition(played.node_of(victim), "Ready", False)
+    played.stage_condition(victim, "DisruptionTarget", True, "TerminationByKubelet", NODE_SHUTDOWN_MESSAGE)
+    played.end_pod(victim, 143, "Error")
+
+    assert stopping_operations() == [f"node {victim['spec']['nodeName']} became NotReady"]
 
 
 def test_eviction_by_a_kubelet_belongs_to_the_pressure(played, stopping_operations):
