@@ -199,13 +199,14 @@ def test_events_of_pods_are_not_read(sqlite_store):
     record.put(node("n", cpu="4"))
     without_pods, with_pods = Mock(), Mock()
 
-    read_changes(
-        RecentVersions(record.cluster.log, record.cluster.state, record.clock.now(), without_pods), None
-    )
+    def read_all_objects(stop):
+        week = RecentVersions(record.cluster.log, record.cluster.state, record.clock.now(), stop)
+        read_changes(week, namespace=None)
+        read_changes(week, namespace="")
+
+    read_all_objects(without_pods)
     record.put(*(pod(f"p{number}", node="n") for number in range(5)))
-    read_changes(
-        RecentVersions(record.cluster.log, record.cluster.state, record.clock.now(), with_pods), None
-    )
+    read_all_objects(with_pods)
 
     assert with_pods.call_count == without_pods.call_count > 0
 
