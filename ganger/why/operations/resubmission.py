@@ -94,7 +94,9 @@ class Resubmission:
         if (job := self._job_object) is not None:
             trial = cluster.trial()
             create_job_again(trial, job, self._companions_of(job))
-            case = _case_on(cluster, trial, self._job.ref)
+            case = _case_on(
+                cluster, trial, self._job.ref, has_run_before=self._has_run_with_scheduler_of(job)
+            )
             if _says_what_it_needs(case):
                 tested = _judge(case)
                 if tested.case is not None or not self._has_pods_that_tell_more(case, tested):
@@ -117,6 +119,14 @@ class Resubmission:
             return None
         is_admitted = queue_name_of(last.manifest) and not facts.suspended
         return without_flavor_labels(state, last) if is_admitted else last
+
+    def _has_run_with_scheduler_of(self, job: RunObject) -> bool:
+        """Only a CronJob can lack a last run, or name another scheduler than that run."""
+        if job.kind != CRON_JOB.name:
+            return True
+        last = None if self._run is None else self._run.job
+        template = ManifestSection(job.manifest).at("spec", "jobTemplate")
+        return last is not None and _scheduler_of(template) == _scheduler_of(ManifestSection(last.manifest))
 
     def _companions_of(self, job: RunObject) -> list[RunObject]:
         """Return what was deleted with the job, and its group if ganger cannot make that group itself."""
@@ -179,6 +189,10 @@ class Resubmission:
         return tested._replace(is_stand_in=True) if is_queued or is_early else TestedRun()
 
 
+def _scheduler_of(batch_job: ManifestSection) -> str:
+    return batch_job.at("spec", "template", "spec").text("schedulerName") or DEFAULT_SCHEDULER
+
+
 def _labels_of_next_job(cron_job: Manifest, last: RunObject | None) -> dict[str, str]:
     """Return the labels that name the queue. Older logs have only those of the last Job."""
     template = (cron_job.get("spec") or {}).get("jobTemplate") or {}
@@ -220,11 +234,13 @@ def _says_what_it_needs(case: Case) -> bool:
     return bool(job.missing) and all(role.template for role in job.missing)
 
 
-def _case_on(cluster: Case, trial: Trial, ref: Ref) -> Case:
+def _case_on(cluster: Case, trial: Trial, ref: Ref, *, has_run_before: bool = True) -> Case:
     """Return the Case of a new job. Its `original` has no job, so no message about the last run counts."""
     nothing = Ref("Job", ref.namespace, "")
     original = replace(cluster.original or cluster, ref=nothing, shared=None)
-    case = replace(cluster.in_trial_state(trial), ref=ref, level=0, original=original, has_run_before=True)
+    case = replace(
+        cluster.in_trial_state(trial), ref=ref, level=0, original=original, has_run_before=has_run_before
+    )
     return case.with_foreign_pods_queued()
 
 

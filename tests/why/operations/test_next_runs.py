@@ -334,6 +334,20 @@ def test_a_cron_job_that_outgrew_the_cluster_is_named_before_its_run(record, tmp
     assert (answer.any_hurt, ChangesWording(answer).unexplained()) == (has_run, unexplained)
 
 
+@pytest.mark.parametrize("last_scheduler", [None, "default-scheduler", "other"])
+def test_only_a_run_with_the_same_scheduler_shows_that_the_scheduler_exists(record, last_scheduler):
+    template = {"spec": job(schedulerName="other")[0]["spec"]}
+    cron_job = new_job("CronJob", schedule="0 0 1 6 *", jobTemplate=template)
+    record.see("ADDED", cron_job)
+    if last_scheduler:
+        run = job(schedulerName=last_scheduler)
+        owned(run[0], cron_job)
+        record.run(run)
+    with record.next_runs() as runs:
+        assert runs.blocked == ()
+        assert ("schedulerName is other" in "".join(runs.unexamined)) == (last_scheduler != "other")
+
+
 @pytest.mark.parametrize("is_retained", [True, False])
 def test_the_deletion_of_its_volume_claim_is_to_blame(record, is_retained):
     volume = thing("PersistentVolume", "disk", namespace="", spec={"capacity": {"storage": "1Gi"}})
