@@ -71,7 +71,12 @@ class _Joined:
 
 
 def join_changes(changes: Iterable[Change]) -> list[Operation]:
-    """Return the operations, the oldest first. Each change is in exactly one."""
+    """Return the operations, the oldest first. Each change is in exactly one.
+
+    For a label, only the new value must be equal; for a node's memory and disk, only the direction. A change
+    by an unknown writer goes with the last equal change. Only the stages of one node's outage may be more
+    than `PAUSE_US` apart. An operation is taken back when all its changes are.
+    """
     by_object = grouped(sorted(changes, key=_position), lambda change: (change.kind, change.ref))
     steps = sorted((step for each in by_object for step in _steps_of(each)), key=_first_position)
     joined = [each for alike in grouped(steps, _topic) for each in _join_steps(alike)]

@@ -38,6 +38,10 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
     """Return the remedies of all findings, best first, and mark those hidden by default (`is_detail`).
 
     The sort is stable. Unless the job `needs_repair`, a smaller job only fits what happens to be free now.
+
+    Hidden are a change that is not enough, unless it corrects a mistake; a change that misplaces the job; and
+    stopping work although the job could wait, or although a rival could take the room. New nodes are hidden
+    if a waiting job could use idle nodes.
     """
     every = [each for finding in findings for each in finding.remedies]
     can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for each in every)

@@ -338,7 +338,11 @@ def _is_of_later_pod(incident: _Incident, first: _Incident) -> bool:
 
 
 def _is_part_of_stop(incident: _Incident, first: _Incident, index: _LifeIndex) -> bool:
-    """Whether an incident belongs to the stop that began with `first`."""
+    """Whether an incident belongs to the stop that began with `first`.
+
+    A peer's failure does so within a minute, or within `SLOW_END_US` if all Pods go down and none is
+    replaced.
+    """
     cause = incident.sign.cause
     delay = incident.at - first.at
     if incident.life is not None and (incident.life.bound or 0) > first.at:

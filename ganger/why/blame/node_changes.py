@@ -92,7 +92,12 @@ class _JobNeeds:
 
 
 def node_changes_worth_undoing(case: Case, changes: Sequence[Change]) -> list[Change]:
-    """Return `changes` of nodes without the helpful ones, and without those of nodes that are not missing."""
+    """Return `changes` of nodes without the helpful ones, and without those of nodes that are not missing.
+
+    A node is not missing if an autoscaler would bring it back, or if it has a replacement. That must have the
+    labels that the job needs, as much capacity beside its DaemonSets, and no new taint that keeps the job
+    off.
+    """
     needs = _JobNeeds(case)
     by_node = changes_by_object(changes)
     today = current_manifests(case, by_node)

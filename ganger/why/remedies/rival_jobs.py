@@ -164,7 +164,11 @@ def _case_after_remedy(case: Case, remedy: Remedy) -> Case | None:
 def _rivals_taking_quota(
     case: Case, after: Case, cause: Finding, remedy: Remedy, queue: CompetingJobs
 ) -> list[Ref]:
-    """Return the jobs that can get the quota which `remedy` is meant to give to this job."""
+    """Return the jobs that can get the quota which `remedy` is meant to give to this job.
+
+    Under a ResourceQuota, that is each job that tries to create Pods. In a Queue of Volcano or KAI, it is
+    each job ahead.
+    """
     if (
         cause.code == Code.CREATION_QUOTA_EXCEEDED
     ):  # it has no queue: the controller that retries first gets it

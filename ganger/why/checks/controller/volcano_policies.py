@@ -20,7 +20,11 @@ _ENDS_AFTER_STOP_US: Final = 600 * SECOND
 
 
 def with_volcano_policy(case: Case, part: JobPart, finding: Finding) -> Finding:
-    """Return the finding of a failed or aborted `part`, with the rule of its spec that has ended it."""
+    """Return the finding of a failed or aborted `part`, with the rule of its spec that has ended it.
+
+    A policy is named if a recent stop matches it. Otherwise the policies with that action are only listed,
+    since a command may have ended the Job.
+    """
     facts = part.facts
     if facts is None or facts.failed is None:
         return finding
