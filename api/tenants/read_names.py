@@ -5,6 +5,8 @@ from a State that it has loaded. Each of these is indexed before its reader gets
 that an answer must hide, although it lacks the parts of the log for which nobody has asked.
 
 The manifests of a State's objects can only make more words visible. They are read when a user needs them.
+
+The index needs about 100 bytes of memory for each of its events, and a few hundred for each Pod.
 """
 
 import threading

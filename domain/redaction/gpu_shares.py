@@ -1,6 +1,8 @@
 """The values that redaction preserves so that `domain.gpus` finds the same shares of cards.
 
 A value remains only if all of it has a form that a vendor defines. So it cannot contain a name.
+
+Two shares depend on the model's name, and so become guesses: the MIG profile `1g.24gb` and AMD's mode CPX.
 """
 
 import re

@@ -2,6 +2,8 @@
 
 `replay` reads the argument that `log export` writes, so the old file may be the only copy of an incident. It
 is dropped only if it is an earlier export of the same history: the log has its last event, with its hash.
+
+It is still kept if the log is a mere part of it: the log was pruned, and has no newer event.
 """
 
 import shlex

@@ -32,7 +32,10 @@ from ganger.store.recorder_pages import RecorderResumeState
 from ganger.worker.cluster import Cluster
 
 OBSERVER_REVISION: Final = 10
-"""Raise it if the same objects give other events than before. Each record is then listed again, once."""
+"""Raise it if the same objects give other events than before. Each record is then listed again, once.
+
+Otherwise the watches resume, and the log lacks a newly kept field until its object changes.
+"""
 
 Reconciler = Callable[[State], Callable[[Iterable[Payload]], Iterable[Payload]]]
 """Given the State before a batch, returns a function that maps observed events to those to log."""

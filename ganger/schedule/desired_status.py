@@ -125,7 +125,11 @@ def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
 
 
 def is_node_arriving(state: State, pod: Pod, now: int) -> bool:
-    """Return whether an autoscaler's last answer to `pod` is a node that is still on its way."""
+    """Return whether an autoscaler's last answer to `pod` is a node that is still on its way.
+
+    Cluster Autoscaler's status overrules the timeout: a node is on its way while one of its groups grows,
+    and no longer once all of them are in backoff.
+    """
     answer = next(scale_up_answers(events_about(state, pod.namespace, pod.uid)), None)
     if answer is None or not answer.coming:
         return False
