@@ -23,7 +23,7 @@ PYTHON_PAGES = (
     "reference/plugins.md",
     "reference/python.md",
 )
-_IMPORT = re.compile(r"^from ((?:ganger|store)[\w.]*) import (.+)$", re.MULTILINE)
+_IMPORT = re.compile(r"^from ((?:ganger|store)[\w.]*) import (\([^)]+\)|.+)$", re.MULTILINE)
 _MODULE = re.compile(r"`(ganger[._]testing\.\w+)`")
 _CODE = re.compile(r"```python.*?```|`[^`\n]+`", re.DOTALL)
 
@@ -131,7 +131,7 @@ def python_names(docs: Path) -> dict[str, str | None]:
     text = "\n".join((docs / page).read_text() for page in PYTHON_PAGES if (docs / page).exists())
     words = set(re.findall(r"\b[A-Za-z]\w*", " ".join(_CODE.findall(text))))
     imports = _IMPORT.findall(text)
-    names = {f"{module}:{name}" for module, listed in imports for name in listed.split(", ")}
+    names = {f"{module}:{name}" for module, listed in imports for name in re.findall(r"\w+", listed)}
     for module in {module for module, _ in imports if "testing" in module} | set(_MODULE.findall(text)):
         defined = vars(import_module(module)).items()
         own = (name for name, value in defined if getattr(value, "__module__", None) == module)
