@@ -36,7 +36,11 @@ profiles:
               shape: [{utilization: 0, score: 0}, {utilization: 100, score: 10}]
 ganger: {siblings: lean}
 """
-NOTE = "Warning: leaderElection has no effect in ganger: the lease of a cluster is in its store\n"
+NOTE = (
+    "Warning: leaderElection has no effect in ganger: the lease of a cluster is in its store\n"
+    "Warning: ganger uses the weight of NodeResourcesFit for nodes (5) also to choose a group's topology "
+    "domain; kube-scheduler would use 1\n"
+)
 
 
 def test_config_show_prints_the_default_configuration_as_yaml_or_json(

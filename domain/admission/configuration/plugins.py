@@ -43,6 +43,9 @@ from ganger.domain.nodes.plugins.score_plugin import NodeScore
 
 _ALL = "*"
 _MULTI_POINT = "multiPoint"
+_PLACEMENT_SCORE = "placementScore"
+_RESOURCES_FIT = "NodeResourcesFit"
+_PODS_COUNT = "PodGroupPodsCount"
 
 _FILTER_POINTS = ("preFilter", "filter")
 _SCORE_POINTS = ("preScore", "score")
@@ -57,7 +60,7 @@ _ALWAYS_ENABLED = {
     "PrioritySort": ("queueSort",),
     "GangScheduling": ("preEnqueue", "placementFeasible"),
     "TopologyPlacementGenerator": ("placementGenerate",),
-    "PodGroupPodsCount": ("placementScore",),
+    _PODS_COUNT: (_PLACEMENT_SCORE,),
     "DefaultPreemption": ("postFilter", "podGroupPostFilter"),
     "DefaultBinder": ("bind",),
 }
@@ -136,6 +139,8 @@ def resolve_filters_and_scores(plugins: Plugins) -> PluginSelection:
 
 def _extension_points(name: str) -> tuple[str, ...]:
     """Return the extension points of a third-party plugin, or of a built-in that can be disabled."""
+    if name == _RESOURCES_FIT:
+        return (*_SWITCHABLE[name], _PLACEMENT_SCORE)
     if name in _KNOWN:
         return _SWITCHABLE.get(name, ())
     try:
@@ -158,6 +163,7 @@ def plugin_faults(plugins: Plugins, path: str) -> Iterator[FieldError]:
     """Yield an error for each unsupported or contradictory setting in `plugins` at `path`."""
     for point, given in _plugin_sets_by_point(plugins).items():
         yield from _plugin_set_faults(given, point, f"{path}.{point}")
+    yield from _placement_weight_faults(plugins, f"{path}.{_PLACEMENT_SCORE}")
     for name, points in _ALWAYS_ENABLED.items():
         off = [state for point in points if not (state := _plugin_state_at_point(plugins, point, name)).on]
         if off:
@@ -171,6 +177,39 @@ def plugin_faults(plugins: Plugins, path: str) -> Iterator[FieldError]:
                     f"{path}.{before}.disabled",
                     f"{name} cannot be disabled here alone: disable it at {point}, too",
                 )
+
+
+def _placement_weight_faults(plugins: Plugins, path: str) -> Iterator[FieldError]:
+    """Refuse a separate weight of NodeResourcesFit for placements: a Profile has one weight for a plugin."""
+    for_nodes = _resources_fit_weight(plugins, "score")
+    for index, plugin in enumerate((plugins.placement_score or PluginSet()).enabled or ()):
+        weight = plugin.weight or 1
+        if plugin.name == _RESOURCES_FIT and weight > 0 and weight != for_nodes:
+            rule = (
+                f"ganger does not support different weights of {_RESOURCES_FIT} for placements and for nodes "
+                f"({for_nodes}): set one weight at {_MULTI_POINT}"
+            )
+            yield faults.invalid(f"{path}.enabled[{index}].weight", weight, rule)
+
+
+def placement_weight_notes(plugins: Plugins) -> Iterator[str]:
+    """Yield a note if kube-scheduler would give NodeResourcesFit another weight for placements than ganger.
+
+    kube-scheduler takes that weight from `placementScore` or `multiPoint`, never from `score`.
+    Source: framework/runtime, getValidScoreWeights.
+    """
+    applied = _resources_fit_weight(plugins, "score")
+    configured = _resources_fit_weight(plugins, _PLACEMENT_SCORE)
+    if applied != configured:
+        yield (
+            f"ganger uses the weight of {_RESOURCES_FIT} for nodes ({applied}) also to choose a group's "
+            f"topology domain; kube-scheduler would use {configured}"
+        )
+
+
+def _resources_fit_weight(plugins: Plugins, point: str) -> int:
+    state = _plugin_state_at_point(plugins, point, _RESOURCES_FIT)
+    return (state.weight or 1) if state.on else 0
 
 
 def _is_only_pre_point_disabled(plugins: Plugins, point: str, before: str, name: str) -> bool:
@@ -203,8 +242,9 @@ def _enabled_plugin_faults(plugin: Plugin, point: str, path: str) -> Iterator[Fi
         yield faults.invalid(f"{path}.name", name, f"does not extend {point}")
     if weight < 0:
         yield faults.invalid(f"{path}.weight", weight, "must be at least 1")
-    elif name == "PodGroupPodsCount" and weight > 1:
-        yield faults.invalid(f"{path}.weight", weight, "must be 1: placements have no other score")
+    elif name == _PODS_COUNT and weight > 1:
+        rule = f"must be 1: ganger does not support other weights of {_PODS_COUNT}"
+        yield faults.invalid(f"{path}.weight", weight, rule)
 
 
 def _plugin_state_at_point(plugins: Plugins, point: str, name: str) -> _PluginState:

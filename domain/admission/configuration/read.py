@@ -26,6 +26,7 @@ from ganger.domain.admission.configuration.plugins import (
     PLUGIN_ARGS_READERS,
     Fields,
     find_plugin_name_problem,
+    placement_weight_notes,
     plugin_faults,
     resolve_filters_and_scores,
 )
@@ -123,6 +124,7 @@ class _ConfigParser:
     def parse_profile(self, read: KubeSchedulerProfile, path: str) -> Profile:
         plugins = read.plugins or Plugins()
         self.found += plugin_faults(plugins, f"{path}.plugins")
+        self.notes += placement_weight_notes(plugins)
         fields: Fields = {}
         seen = set()
         for index, each in enumerate(read.plugin_config or ()):

@@ -57,6 +57,7 @@ def _dump_profile(scheduler: str, profile: Profile) -> Manifest:
                 [{"name": name, "weight": weight} for name, weight in weights.items() if weight],
                 [name for name, weight in weights.items() if not weight],
             ),
+            **_dump_placement_score(profile.weights.node_resources_fit),
         },
         "pluginConfig": [
             {"name": "NodeResourcesFit", "args": {"scoringStrategy": _dump_scoring_strategy(profile)}},
@@ -67,6 +68,15 @@ def _dump_profile(scheduler: str, profile: Profile) -> Manifest:
             },
         ],
     }
+
+
+def _dump_placement_score(weight: int) -> Manifest:
+    """Return the section that gives NodeResourcesFit its weight for placements, unless that weight is 1."""
+    if weight == 1:
+        return {}
+    if weight == 0:
+        return {"placementScore": {"disabled": [{"name": "NodeResourcesFit"}]}}
+    return {"placementScore": {"enabled": [{"name": "NodeResourcesFit", "weight": weight}]}}
 
 
 def _dump_plugin_set(enabled: list[Manifest], disabled: list[str]) -> Manifest:

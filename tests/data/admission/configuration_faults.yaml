@@ -168,8 +168,20 @@
               - name: PodGroupPodsCount
                 weight: 2
   faults:
-    - 'profiles[0].plugins.placementScore.enabled[0].weight: Invalid value: 2: must be 1: placements have
-      no other score'
+    - 'profiles[0].plugins.placementScore.enabled[0].weight: Invalid value: 2: must be 1: ganger does not
+      support other weights of PodGroupPodsCount'
+
+- name: another weight for placements than for nodes
+  configuration:
+    profiles:
+      - plugins:
+          placementScore:
+            enabled:
+              - name: NodeResourcesFit
+                weight: 3
+  faults:
+    - 'profiles[0].plugins.placementScore.enabled[0].weight: Invalid value: 3: ganger does not support different
+      weights of NodeResourcesFit for placements and for nodes (1): set one weight at multiPoint'
 
 - name: preemption
   configuration:

@@ -251,6 +251,25 @@ def test_settings_without_effect_in_ganger_produce_a_note(text: str, note: str) 
     assert read_configuration(document(text)).notes == (note,)
 
 
+FIT_TIMES_3 = "{enabled: [{name: NodeResourcesFit, weight: 3}]}"
+
+
+@pytest.mark.parametrize(
+    ("text", "applied", "noted"),
+    [
+        ("placementScore: {enabled: [{name: NodeResourcesFit}, {name: PodGroupPodsCount}]}", 1, []),
+        (f"multiPoint: {FIT_TIMES_3}", 3, []),
+        (f"score: {FIT_TIMES_3}, placementScore: {FIT_TIMES_3}", 3, []),
+        (f"score: {FIT_TIMES_3}", 3, ["kube-scheduler would use 1"]),
+        ("placementScore: {disabled: [{name: NodeResourcesFit}]}", 1, ["kube-scheduler would use 0"]),
+    ],
+)
+def test_weight_for_placements_is_applied_or_noted(text: str, applied: int, noted: list[str]) -> None:
+    read = read_configuration(document(f"profiles: [{{plugins: {{{text}}}}}]"))
+    assert read.config.profile_of("default-scheduler") == weights(node_resources_fit=applied)
+    assert [note.partition("; ")[2] for note in read.notes] == noted
+
+
 # What is refused
 
 
