@@ -3,6 +3,9 @@
 A job tries the nodes that have refused it last. From the second refusal in a row it also skips such a node,
 for as long as the node has refused it, so that it can wait for other nodes. If it cannot do without the node,
 it only backs off, unless a try would strand its other members. `state/gpu/refusals` stores the records.
+
+A job that holds other nodes skips the node at once. After a change of the node's taints or allocatable
+resources, jobs try the node again, as their last choice.
 """
 
 from collections.abc import Hashable, Iterable

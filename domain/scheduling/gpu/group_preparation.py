@@ -1,4 +1,7 @@
-"""Prepares a group for an attempt under the policy `gpu`."""
+"""Prepares a group for an attempt under the policy `gpu`.
+
+Within a priority, the Pods with the most GPUs are placed first, unless a member has a required Pod affinity.
+"""
 
 from msgspec.structs import replace
 

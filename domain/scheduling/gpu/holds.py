@@ -12,12 +12,14 @@ as overdue no longer than since the last holder of its namespace started. The fi
 
 1. The gang retains its nodes, or trades them for nodes that are free now, if that hold is in time. Here the
    credit counts from when the gang could first hold, so that it cannot wait behind new jobs for ever.
+   For a gang that Kueue has admitted, the whole wait counts.
 2. The gang chooses among all nodes, if that hold is in time by all of its credit.
 3. The gang holds nothing, and the next gang gets its turn.
 
 Two gangs hold at once only if they compete for no node. A hold that only higher priorities block, and that
 they pass again and again, is futile. It pauses for as long as it has lasted, and that time doubles with each
-pause.
+pause. Gangs with the same requests that wait behind the holder get no hold either. A gang that requests GPUs
+competes only for nodes with GPUs.
 
 Expected ends move with the clock, which alone must not cause a new hold in the log. So a review sees the
 State at the time of its last event, or at the last of the review's own timers that has passed since.

@@ -7,6 +7,8 @@ gang.
 contested nodes goes first, and between equals the namespace whose next gang is older. As a sort key, a gang
 therefore counts as no older than any gang before it in its namespace. A start changes the usage, so an order
 is for one State only.
+
+Under `fair`, the replacement of a single Pod goes first within its namespace while its job returns.
 """
 
 from bisect import bisect_left

@@ -1,6 +1,9 @@
 """Pauses the preemption of a gang that has lost the capacity which its victims freed.
 
 Otherwise it would evict the replacements of its victims, or the Pods of another scheduler, again and again.
+
+The gang keeps its nominated nodes for three pauses. After a pause, the nodes that another scheduler has
+refilled are its last choice.
 """
 
 from typing import Final

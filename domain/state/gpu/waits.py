@@ -7,6 +7,10 @@ in simulated clusters and older logs, move nothing. The Pods of a returning job 
 (`job_records`).
 
 The rules of the policy read the results alone: `Entity.timestamp` and `Entity.admitted_us`.
+
+If a Pod may have had gates whose removal ganger did not see, its wait counts from the scheduler's last
+refusal in `managedFields`, or else from the present. A timestamp in the future, or more than a year old,
+counts as the present.
 """
 
 from ganger.domain.kube.policy import OLDEST

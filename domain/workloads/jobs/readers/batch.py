@@ -1,4 +1,8 @@
-"""Job and CronJob. Source: Kubernetes 1.34, batch/v1 and the Job controller's manageJob."""
+"""Job and CronJob. Source: Kubernetes 1.34, batch/v1 and the Job controller's manageJob.
+
+The Job controller writes a Job's own `minCount` back to its PodGroup. So a remedy changes the Job, or the
+Workload from which the PodGroup is made.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
