@@ -43,6 +43,19 @@ class ClusterVersion(NamedTuple):
         return self.minor_of_applied_rules >= 38
 
     @property
+    def may_rank_nodes_by_victims(self) -> bool:
+        """Whether a group that preempts may prefer the nodes with the least important victims.
+
+        ganger does not model that. Source: framework/preemption, CompareVictimSets.
+        """
+        return self.minor_of_applied_rules >= 38
+
+    @property
+    def lacks_gangs_of_deployments(self) -> bool:
+        """Whether the version is known, and older than the feature gate WorkloadWithDeployment."""
+        return 0 < self.minor < 38
+
+    @property
     def description(self) -> str:
         """A text such as `rules of Kubernetes 1.36 (the API server is 1.36)`."""
         return (

@@ -3,7 +3,7 @@
 Each has a name, which `why -o json` prints in `notJudged`.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from ganger.advising.scheduler_verdicts import HasManifests, gang_system_adapter, is_admitted
@@ -26,6 +26,8 @@ QUOTA: Final = "quota"
 UNREAD_GROUP: Final = "unreadGroup"
 UNREAD_NODES: Final = "unreadNodes"
 UNREAD_PODS: Final = "unreadPods"
+
+ASSUMED_VICTIMS: Final = "ganger chose the victims as Kubernetes 1.37 does, and 1.38 may evict other Pods"
 
 _IN_SENTENCES: Final = {
     VOLUMES: "its volumes",
@@ -154,3 +156,13 @@ def find_unmatched_topology_key(
     }
     labels = [state.nodes.facts(name).labels for name in state.nodes.names()] if keys else []
     return next((key for key in sorted(keys) if not any(key in each for each in labels)), None)
+
+
+def may_choose_other_victims(state: State, preemptors: Iterable[Group | None]) -> bool:
+    """Return whether kube-scheduler may evict other Pods for these groups than ganger predicts.
+
+    None stands for a single Pod. kube-scheduler also sees the gangs of other systems as single Pods.
+    """
+    if state.observed is None or state.schedules or not state.observed.version.may_rank_nodes_by_victims:
+        return False
+    return any(group is not None and not group.foreign for group in preemptors)

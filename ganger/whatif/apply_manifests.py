@@ -21,6 +21,7 @@ from ganger.domain.workloads.read_scope import has_listed_all, is_redacted, lack
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_events, job_kinds_among
+from ganger.domain.workloads.validation.apps_rules import deployment_version_faults
 from ganger.domain.workloads.validation.batch_rules import cron_time_zone_faults
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid, unknown_field_warnings
 from ganger.domain.workloads.validation.operators.registry import check_update_of_running_job
@@ -176,6 +177,8 @@ def _apply_read_only_kind(
         raise_if_invalid(
             manifest, cron_time_zone_faults(manifest, {} if existing is None else existing.manifest)
         )
+    if declared.name == "Deployment.apps" and state.observed is not None and not is_accepted:
+        raise_if_invalid(manifest, deployment_version_faults(manifest, state.observed.version))
     minor = 0 if state.observed is None else state.observed.minor
     wanted, warnings = (
         (manifest, [])

@@ -83,6 +83,14 @@ def unchecked_job_clauses(
         yield from top.reader.possible_mistakes(written)
 
 
+def describe_unread_minimum(case: Case) -> str:
+    """Return a doubt if only some Pods of the job have nodes, and these Pods may be enough for its gang."""
+    facts = case.job.parts[0].facts if case.job.parts else None
+    if facts is None or not facts.may_be_unread_gang or not (case.job.bound and case.job.pending):
+        return ""
+    return f"there is room for only {len(case.job.bound)} of its Pods, and ganger does not read its minimum"
+
+
 def unchecked_queue_clauses(
     case: Case, written: Mapping[str, Any], of_kueue: str, *, is_queued: bool
 ) -> Iterator[str]:

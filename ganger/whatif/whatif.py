@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
+from ganger.advising.not_judged import ASSUMED_VICTIMS, may_choose_other_victims
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import BadRequest, Expired
@@ -164,6 +165,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """The next runs that a change of nodes or quotas would block. Only a log or a store has past runs."""
     untested_next_runs: tuple[str, ...] = ()
     """Sentences about the next runs that were not tested, as after the deadline."""
+    assumed: tuple[str, ...] | UnsetType = UNSET
+    """Sentences about how the simulation may differ from kube-scheduler. Left out if there are none."""
 
     @property
     def same(self) -> bool:
@@ -269,6 +272,9 @@ def whatif(
     unaffected = waiting.waiting_subjects_except({each.entity for each in differences})
     job_of = map_entities_to_jobs({*compared, *unaffected}, forks)
     ended = jobs_ended_for_good(differences, evicted := drained.evicted if drained else (), without)
+    assumed = [note for each in outcomes if each.kind is CONFIGURATION for note in each.warnings]
+    if _has_uncertain_victims(differences, forks):
+        assumed.append(ASSUMED_VICTIMS)
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
@@ -293,6 +299,7 @@ def whatif(
         drain=drained,
         not_watched=(without.state.observed is not None and describe_gaps_at(parent.log, start)) or UNSET,
         dry_run=UNSET if without.state.observed is None else dry_run,
+        assumed=tuple(assumed) or UNSET,
     )
     jobs = _with_warnings_and_doubts(
         [*(_submission_result(one, changed, job_of, complete=complete) for one in submissions), *unknown],
@@ -394,6 +401,17 @@ def _add_remedies_to_blocked_jobs(
 def _same_findings_key(job: SubmittedJob) -> Hashable:
     """Return a key that the jobs of one gang or tree share if the same was found for them."""
     return job.root_group or job.subject, tuple(each.text for each in job.findings)
+
+
+def _has_uncertain_victims(differences: Iterable[OutcomeDifference], forks: Sequence[Fork]) -> bool:
+    """Return True if the answer shows a preemption for which the real scheduler may choose other victims."""
+    for difference in differences:
+        for fork, outcome in zip(forks, (difference.without, difference.changed), strict=True):
+            victims = () if outcome is None else outcome.evicted
+            preemptors = (fork.state.group_of(each.preemptor) for each in victims)
+            if may_choose_other_victims(fork.state, preemptors):
+                return True
+    return False
 
 
 def _has_unread_namespaces(state: State) -> bool:

@@ -173,6 +173,7 @@ class JobFacts(NamedTuple):
     - `adds_ports`: whether its operator adds container ports, which `hostNetwork` turns into host ports.
     - `ending_policies`: the policies whose action leads to the phase in `failed`.
     - `used_retries`: the number of its restarts, if it has failed because they reached their limit.
+    - `may_be_unread_gang`: whether a field that ganger does not read may make it a gang, with any minimum.
     """
 
     roles: tuple[PodRole, ...]
@@ -204,6 +205,7 @@ class JobFacts(NamedTuple):
     adds_ports: bool = False
     ending_policies: tuple[LifecyclePolicy, ...] = ()
     used_retries: int = 0
+    may_be_unread_gang: bool = False
 
     def reports_progress(self, *progress: OperatorProgress) -> bool:
         return (

@@ -5,6 +5,7 @@ from ganger.domain.admission.api_types.go_types import Int32, IntOrString
 from ganger.domain.admission.api_types.meta import LabelSelector, Object
 from ganger.domain.admission.api_types.storage import PersistentVolumeClaim
 from ganger.domain.admission.api_types.structs import Struct
+from ganger.domain.workloads.validation.batch import JobSchedulingConfiguration
 
 
 class CommonSpec(Struct):
@@ -40,6 +41,8 @@ class DeploymentSpec(ReplicaSetSpec):
     revision_history_limit: Int32 | None = None
     paused: bool | None = None
     progress_deadline_seconds: Int32 | None = None
+    scheduling: JobSchedulingConfiguration | None = None
+    """Kubernetes 1.38 has it behind the feature gate WorkloadWithDeployment, with the fields of a Job's."""
 
 
 class Deployment(Object):

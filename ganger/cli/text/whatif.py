@@ -109,6 +109,7 @@ def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
         *map(_describe_gang_below_minimum, found.below_minimum),
         *map(_describe_taint_eviction, found.taint_evictions),
         *map(_describe_gated_gang, found.held),
+        *(found.assumed or ()),
         *_next_run_sentences(found),
         *_unknown_outcome_notes(found, quoting=quoting),
         *_dry_run_notes(found),

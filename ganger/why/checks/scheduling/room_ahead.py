@@ -5,7 +5,12 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_PODS, unmodelled_factors_clause
+from ganger.advising.not_judged import (
+    ASSUMED_VICTIMS,
+    UNREAD_PODS,
+    may_choose_other_victims,
+    unmodelled_factors_clause,
+)
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
@@ -124,7 +129,10 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
     elif not opinion.refuses:
         yield _fits_finding(case, plan, opinion, dry_run)
     elif victims := opinion.decision.attempt.victims:
-        yield _room_by_preemption_finding(len(victims), status, dry_run)
+        finding = _room_by_preemption_finding(len(victims), status, dry_run)
+        if may_choose_other_victims(case.state, case.job.groups):
+            finding = replace(finding, clauses=(*finding.clauses, (ASSUMED_VICTIMS,)))
+        yield finding
     else:
         analysis = dry_run.refusal_analysis if dry_run else _analyze_refusal(case, opinion)
         finding = _with_cause(case, _no_room_finding(case, plan, opinion, status), analysis)
