@@ -97,7 +97,7 @@ def describe_kai_eviction(stop: Stop) -> Phrase:
 def describe_kai_action(stop: Stop) -> str:
     if stop.cause is StopCause.PREEMPTED_BY_SCHEDULER and not stop.detail:
         return _KAI_ACTIONS["preempt"]
-    return _KAI_ACTIONS.get(stop.detail, "its Event says why")
+    return _KAI_ACTIONS.get(stop.detail, "ganger does not know the reason")
 
 
 def time_run_suffix(stop: Stop) -> str:

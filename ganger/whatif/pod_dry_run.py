@@ -203,7 +203,7 @@ def _is_real_pod(case: Case, role: PodRole, refusal: CreationRefusal) -> bool:
 
 
 def _refusal_finding(case: Case, role: PodRole, pods: str, refusal: CreationRefusal) -> Finding:
-    remedy = resubmit_remedy(case, "as that message demands")
+    remedy = resubmit_remedy(case, "in a form that the API server accepts")
     reason = re.sub(r'^pods "[^"]*" is forbidden: ', "", refusal.said.message)
     objection = Objection(((f"the API server refuses {pods} in a dry run: {reason}",),), (remedy,))
     return creation_refused_finding(case, refusal.code, role.number, [objection], None)

@@ -1,5 +1,6 @@
 """KAI, the scheduler of NVIDIA and Run:ai."""
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -82,6 +83,7 @@ class Kai(GangSystemAdapter):
     kinds = frozenset({("scheduling.run.ai", "PodGroup")})
     form = _KaiPodGroup
     schedulers = frozenset({KAI_SCHEDULER})
+    vague = re.compile(r"^(Node-Pool '[^']*': )?\s*Unable to schedule pod(group)?[.:\s]*$")
     has_queues = True
     requests_in = (FRACTION, MEMORY)
     topology_aliases = "Topology"

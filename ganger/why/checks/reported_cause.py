@@ -24,11 +24,16 @@ from ganger.domain.workloads.read_scope import (
     may_be_excerpt,
 )
 from ganger.why.case.case import Case
+from ganger.why.case.message_causes import names_cause
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduler_messages import unmodelled_scheduler_message
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings
-from ganger.why.checks.common.program_logs import component_for_stage, read_program_log_remedy
+from ganger.why.checks.common.program_logs import (
+    component_for_stage,
+    heed_message_or_read_log,
+    read_program_log_remedy,
+)
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 from ganger.why.checks.started import has_started
 
@@ -111,8 +116,11 @@ def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]
         step = "remove the cause that the message names, and submit it again"
     else:
         summary = f"its scheduler {said.by} has not placed it"
-        clause = (f"{said.by}, which ganger does not model, gives the reason in an Event of ", message.pod)
-    reported = replace(_reported_cause_finding(Stage.SCHEDULING, (summary,), clause, step), said=said)
+        reason = "the reason" if names_cause(case, said) else "no reason"
+        clause = (f"{said.by}, which ganger does not model, gives {reason} in an Event of ", message.pod)
+    reported = _reported_cause_finding(Stage.SCHEDULING, (summary,), clause, step)
+    remedy = heed_message_or_read_log(case, Stage.SCHEDULING, said, reported.remedies[0])
+    reported = replace(reported, said=said, remedies=(remedy,))
     return [reported, *(each for each in rest if each.topic is not Topic.NO_CAUSE)]
 
 
@@ -135,15 +143,8 @@ def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
 
 def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
     """Return a finding that quotes the scheduler, unless its message is vague or out of date."""
-    from ganger.domain.workloads.gang_systems.registry import is_vague_message
-
     unit, quote = case.unit, doubt.said
-    if (
-        unit is None
-        or quote is None
-        or quote != unit.reported.refusal_quote
-        or is_vague_message(quote.message)
-    ):
+    if unit is None or quote is None or quote != unit.reported.refusal_quote or not names_cause(case, quote):
         return None
     if unit.scheduling_state is SchedulingState.FITS and unit.dry_run.refuses_at_refusal_time:
         return None
@@ -183,10 +184,8 @@ def _next_step_text(reasons: Sequence[str]) -> str:
 
 
 def _quoted_warning_finding(case: Case, doubt: Finding) -> Finding | None:
-    from ganger.domain.workloads.gang_systems.registry import is_vague_message
-
     for about, said, may_be_cause in case.cached(current_warnings):
-        if may_be_cause and said.message and not is_vague_message(said.message):
+        if may_be_cause and names_cause(case, said):
             summary = (about, " has a warning")
             clause = (about, f" has the warning {said.reason}, and has made no progress since")
             return replace(_reported_cause_finding(doubt.stage, summary, clause), said=said)
@@ -226,7 +225,7 @@ def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
     identity = "\n".join((kind.name, kind.group, top.ref.name, top.uid)).encode()
     name = f"{kind.name.lower()}-{top.ref.name}-{sha1(identity, usedforsecurity=False).hexdigest()[:5]}"
     uid = _workload_uid_by_name(case.state).get(name)
-    if uid is None or not (said := case.kube_events_about(uid)):
+    if uid is None or not (said := case.kube_events_about(uid)) or not names_cause(case, said[0]):
         return waiting
     ask = Remedy(kind=Fix.READ_WARNING, phrase=("show Kueue's message to the administrator of the queue",))
     clause = ("its Workload was not read, but Kueue gave a reason in an Event",)

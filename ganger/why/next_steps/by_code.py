@@ -15,6 +15,7 @@ from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
+from ganger.why.case.message_causes import names_cause
 from ganger.why.checks.common.job_parts import kubectl_describe_remedy, last_readiness_failure
 from ganger.why.checks.common.operators import kubectl_logs_command
 from ganger.why.checks.common.program_logs import (
@@ -97,6 +98,8 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
     if finding.code == Code.SCHEDULING_HELD_FOR_ANOTHER and finding.status is Effect.WAITS:
         return Remedy(kind=Fix.NEXT_STEP, phrase=(_AWAIT_RESERVATION,))
     when = remedy_prefix_unless_stalled(case, finding.said) if finding.status is Effect.WAITS else ""
+    if finding.code == Code.SCHEDULING_ERROR and finding.said and not names_cause(case, finding.said):
+        return _read_logs_or_events_step(case, finding, when)
     if text := STEPS.get(finding.code):
         return Remedy(
             kind=Fix.NEXT_STEP,

@@ -57,7 +57,7 @@ def failing_driver_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod
         (
             pod
             for pod in _vendor_driver_pods(case, resource, nodes)
-            if _has_failing_container(case, pod) and _is_daemon_set_pod(case, pod)
+            if _has_failing_container(case, pod) and is_daemon_set_pod(case, pod)
         ),
         None,
     )
@@ -67,7 +67,7 @@ def running_device_plugin_pod(case: Case, resource: str, nodes: Collection[str])
     """Return a healthy DaemonSet Pod on `nodes` that is named like the vendor's device plugin, or None."""
     plugins = (pod for pod in _vendor_driver_pods(case, resource, nodes) if "plugin" in pod.name)
     return next(
-        (pod for pod in plugins if is_pod_running_well(case, pod) and _is_daemon_set_pod(case, pod)), None
+        (pod for pod in plugins if is_pod_running_well(case, pod) and is_daemon_set_pod(case, pod)), None
     )
 
 
@@ -105,7 +105,7 @@ def _pods_named_like_drivers(state: State) -> list[Pod]:
     return sorted(named, key=lambda pod: pod.key)
 
 
-def _is_daemon_set_pod(case: Case, pod: Pod) -> bool:
+def is_daemon_set_pod(case: Case, pod: Pod) -> bool:
     owners = case.manifests_at([pod.manifest])[pod.manifest]["metadata"].get("ownerReferences") or ()
     return any(each.get("kind") == "DaemonSet" for each in owners)
 

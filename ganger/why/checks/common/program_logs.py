@@ -19,6 +19,7 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import condition_of, stored_workload_manifest
+from ganger.why.case.message_causes import names_cause
 from ganger.why.checks.common.job_parts import metadata_of
 from ganger.why.checks.common.node_health import is_pod_running_well
 from ganger.why.checks.common.operators import (
@@ -91,6 +92,13 @@ def read_stage_logs_remedy(case: Case, finding: Finding, before: str = "", after
     return (read_program_log_remedy if runs else check_program_runs_remedy)(case, program, before, after)
 
 
+def heed_message_or_read_log(case: Case, stage: Stage, said: Quoted | None, heed: Remedy) -> Remedy:
+    """Return `heed`, which points to the cause in `said`. If there is none, point to the program's log."""
+    if names_cause(case, said):
+        return heed
+    return read_program_log_remedy(case, component_for_stage(case, stage))
+
+
 def is_reason_forbidden(case: Case, stage: Stage) -> bool:
     """Whether the user lacks the right to read the object in which the program of `stage` says why."""
     forbidden, parts = forbidden_resources(case.state), case.job.parts
@@ -143,9 +151,16 @@ def _program_log_remedy(case: Case, program: ClusterComponent, with_log: str, wi
 def _find_program_pod(case: Case, program: ClusterComponent) -> Ref | None:
     if operator := find_operator_pod(case, program.pods):
         return operator
-    pods = (pod for pod in _scheduler_and_autoscaler_pods(case.state) if program.pods.matches_name(pod.name))
+    pods = (pod for pod in _scheduler_and_autoscaler_pods(case.state) if _is_pod_of(program, pod))
     found = min(pods, key=lambda pod: (pod.phase != "Running", pod.key), default=None)
     return None if found is None else Ref.parse(found.subject)
+
+
+def _is_pod_of(program: ClusterComponent, pod: Pod) -> bool:
+    """Go by the Pod's name, or by its namespace if it is only called `scheduler`, as in KAI 0.9."""
+    if program.pods.matches_name(pod.name):
+        return True
+    return pod.name.startswith("scheduler-") and program.pods.matches_name(pod.namespace)
 
 
 @once_per_state

@@ -24,7 +24,11 @@ from ganger.why.checks.common.job_parts import (
 )
 from ganger.why.checks.common.node_health import describe_stuck_pods, stuck_pod_remedies
 from ganger.why.checks.common.operators import with_operator_diagnosis
-from ganger.why.checks.common.program_logs import check_program_runs_remedy, component_for_stage
+from ganger.why.checks.common.program_logs import (
+    check_program_runs_remedy,
+    component_for_stage,
+    heed_message_or_read_log,
+)
 from ganger.why.trial.setbacks import is_termination_overdue
 
 if TYPE_CHECKING:
@@ -107,7 +111,7 @@ def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -
         return replace(finding, remedies=()) if case.job.pending else finding
     for said in case.kube_events_about(top.uid):
         if said.reason in _INVALID_SPEC_REASONS or (said.reason in _RUN_FAILURE_REASONS and said.last >= due):
-            return _controller_warning_finding(top, summary, said)
+            return _controller_warning_finding(case, top, summary, said)
     return _unexplained_miss_finding(case, top, runs, summary)
 
 
@@ -154,12 +158,13 @@ def _forbid_concurrency_finding(top: JobPart, summary: str, job: Ref) -> Finding
     return replace(finding, status=Effect.WAITS, results_from=later)
 
 
-def _controller_warning_finding(top: JobPart, summary: str, said: Quoted) -> Finding:
+def _controller_warning_finding(case: Case, top: JobPart, summary: str, said: Quoted) -> Finding:
     heed = replace(
         kubectl_describe_remedy(top, "remove the cause that the warning names"), kind=Fix.READ_WARNING
     )
+    remedy = heed_message_or_read_log(case, Stage.CONTROLLER, said, heed)
     found = _missed_runs_finding(
-        summary, ("its controller cannot create a Job, and has warned of that",), heed
+        summary, ("its controller cannot create a Job, and has warned of that",), remedy
     )
     return replace(found, said=said, results_from=(Stage.CREATION,))
 
@@ -198,7 +203,7 @@ def _unreadable_schedule_finding(case: Case, top: JobPart, problem: str) -> Find
     if said := next(
         (each for each in case.kube_events_about(top.uid) if each.reason in _INVALID_SPEC_REASONS), None
     ):
-        return _controller_warning_finding(top, "it will miss every run", said)
+        return _controller_warning_finding(case, top, "it will miss every run", said)
     look = kubectl_describe_remedy(top, "compare the time of its last run with its schedule")
     found = _missed_runs_finding("ganger cannot tell whether it misses runs", (problem,), look)
     return replace(

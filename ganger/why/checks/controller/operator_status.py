@@ -27,7 +27,7 @@ from ganger.why.checks.common.job_parts import (
     parsed_top_level_job,
     unfinished_job_objects,
 )
-from ganger.why.checks.common.program_logs import remedy_prefix_unless_stalled
+from ganger.why.checks.common.program_logs import heed_message_or_read_log, remedy_prefix_unless_stalled
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 
 _NOT_FOUND: Final = ("SchedulingDependencyNotFound", "WorkloadNotFound", "PodGroupTemplateNotFound")
@@ -92,7 +92,7 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
     refusal = status.said and parse_creation_refusal(status.said)
     if status.is_fault:
         summary = ("its controller reports a fault",)
-        remedies = (kubectl_describe_remedy(case.job.parts[0], "remove the cause that the message names"),)
+        remedies = (_fault_remedy(case, case.job.parts[0], status.said),)
     return Finding(
         code="controller.reportsFault" if status.is_fault else Code.CONTROLLER_WAITS,
         status=Effect.BLOCKS if status.is_fault else Effect.WAITS,
@@ -164,7 +164,7 @@ class SchedulingBlockedConditionCheck(Check):
                 summary=(fault,),
                 clauses=((part.ref, " has the condition SchedulingBlocked, so it gets no new Pod"),),
                 said=facts.blocked,
-                remedies=(kubectl_describe_remedy(part, helps),),
+                remedies=(_fault_remedy(case, part, facts.blocked, helps),),
             )
             return
 
@@ -194,7 +194,7 @@ class GenericControllerFaultCheck(Check):
                 and facts.reports_progress(OperatorProgress.WAITS)
             ):
                 yield _reported_fault_finding(
-                    part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
+                    case, part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
                 )
                 return
         if (warning := newest_warning_since_last_pod(case, parts)) is not None and not case.cached(
@@ -202,19 +202,25 @@ class GenericControllerFaultCheck(Check):
         ):
             said, part = warning
             yield _reported_fault_finding(
-                part, (part.ref, f" has the warning {said.reason}, and no Pod was created since"), said
+                case, part, (part.ref, f" has the warning {said.reason}, and no Pod was created since"), said
             )
 
 
-def _reported_fault_finding(part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:
+def _reported_fault_finding(case: Case, part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:
     return Finding(
         code="controller.reportsFault",
         status=Effect.BLOCKS,
         summary=("the controller of ", part.ref, " reports a fault"),
         clauses=(clause,),
         said=said,
-        remedies=(kubectl_describe_remedy(part, "remove the cause that the message names"),),
+        remedies=(_fault_remedy(case, part, said),),
     )
+
+
+def _fault_remedy(
+    case: Case, part: JobPart, said: Quoted | None, step: str = "remove the cause that the message names"
+) -> Remedy:
+    return heed_message_or_read_log(case, Stage.CONTROLLER, said, kubectl_describe_remedy(part, step))
 
 
 class ControllerWarningEventCheck(Check):

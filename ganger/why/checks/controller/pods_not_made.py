@@ -38,6 +38,7 @@ from ganger.why.checks.common.program_logs import (
     KUEUE,
     check_program_runs_remedy,
     component_for_stage,
+    heed_message_or_read_log,
     is_reason_forbidden,
     read_program_log_remedy,
     remedy_prefix_unless_stalled,
@@ -106,7 +107,7 @@ class PodsNotCreatedCheck(Check):
                     ),
                 ),
                 said=warning,
-                remedies=(heed,),
+                remedies=(heed_message_or_read_log(case, Stage.CONTROLLER, warning, heed),),
             )
             return
         if leaving := [(Ref.parse(pod.subject),) for pod in job.pods if pod.deletion and not pod.terminal]:

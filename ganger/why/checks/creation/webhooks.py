@@ -12,6 +12,7 @@ from ganger.domain.workloads.read_kinds.policies import (
     WEBHOOK_CONFIGURATIONS,
 )
 from ganger.why.case.case import Case
+from ganger.why.checks.common.program_logs import heed_message_or_read_log
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
@@ -106,7 +107,8 @@ class UnknownRefusalCheck(CreationCheck):
         if refusal := self.reported_refusal(case):
             clause = ("its controller reports a failure that ganger does not recognize",)
             heed = Remedy(kind=Fix.READ_WARNING, phrase=("remove the cause that the message names",))
-            yield creation_refused_finding(case, refusal.code, None, [Objection((clause,), (heed,))], refusal)
+            step = heed_message_or_read_log(case, Stage.CREATION, refusal.said, heed)
+            yield creation_refused_finding(case, refusal.code, None, [Objection((clause,), (step,))], refusal)
         if pods_to_create(case).unreadable:
             yield Finding(
                 code="creation.notJudged",

@@ -35,7 +35,9 @@ from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
 from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
+from ganger.why.case.message_causes import names_cause
 from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.checks.common.program_logs import component_for_stage, read_program_log_remedy
 from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
@@ -70,6 +72,23 @@ class KaiQueueCheck(GangQueueCheck):
             and not tree.children(gang.queue)
         ):
             yield from ReclaimAnalysis(case, tree, gang).findings()
+        elif _seems_skipped_without_parent(case, tree, gang):
+            yield self._no_parent_finding(case, gang)
+
+    def _no_parent_finding(self, case: Case, gang: QueuedGang) -> Finding:
+        queue = queue_ref(gang.queue)
+        finding = self.unusable_queue_finding(
+            (queue, " has no parent, and KAI before 0.13 skips the jobs of such a Queue"),
+            ("if KAI is older than 0.13, set spec.parentQueue in ", queue),
+        )
+        doubt = ("this is the likely cause: its Pods fit, and KAI's message has no reason",)
+        read_log = read_program_log_remedy(case, component_for_stage(case, Stage.SCHEDULING))
+        return replace(
+            finding,
+            clauses=(*finding.clauses, doubt),
+            remedies=(*finding.remedies, read_log),
+            is_unmodelled=True,
+        )
 
     def _node_pool_mismatch_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         other = next((each for each in tree.path_to_root(gang.queue) if each.pool != gang.pool), None)
@@ -364,3 +383,20 @@ def _no_reclaim_finding(when: str, clauses: Iterable[Phrase], remedies: Iterable
 def _unknown_reclaim_finding(why: Phrase) -> Finding:
     summary = ("cannot tell whether KAI will reclaim resources for it",)
     return Finding(code=Code.QUEUE_NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=(why,))
+
+
+def _seems_skipped_without_parent(case: Case, tree: GangQueues, gang: QueuedGang) -> bool:
+    """Return True if nothing but a Queue without a parent explains why KAI refuses the gang.
+
+    A log does not have KAI's version, but a bound Pod in such a Queue shows that KAI serves these Queues.
+    Source: InitializeWithJobs in KAI's pkg/scheduler/actions/utils/input_jobs.go.
+    """
+    unit = case.unit
+    if unit is None or case.forked_at is not None or unit.scheduling_state is not SchedulingState.FITS:
+        return False
+    said = unit.reported.refusal_quote
+    if said is None or names_cause(case, said) or unit.dry_run.unmodelled_fields_reason:
+        return False
+    roots = {name for name, queue in tree.queues.items() if queue.parent is None}
+    are_roots_served = any(each.bound and each.queue in roots for each in tree.gangs.values())
+    return gang.queue in roots and not tree.children(gang.queue) and not are_roots_served

@@ -9,6 +9,7 @@ from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.startup.compute_domains import diagnose_domain_daemon, waits_for_compute_domain
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 _START_ERRORS: Final = {
@@ -71,6 +72,10 @@ class RuntimeFailureCheck(StartupCheck):
         event = stuck.mount_or_sandbox_warning(case)
         if event is None or event.reason not in kubelet.SANDBOX_FAILURES:
             return None
+        if event.reason == kubelet.DEVICES_FAILED and waits_for_compute_domain(event):
+            daemon_state, step = diagnose_domain_daemon(case, stuck.pod)
+            clauses = (("its ComputeDomain is not ready",), (daemon_state,))
+            return PodFault(self.codes[0], "cannot get a sandbox", clauses, (step,), event, names_nodes=True)
         if handler := kubelet.parse_missing_runtime_handler(event.message):
             why = f"the container runtime has no handler {handler}"
             remedy = "install the handler on the node, or change runtimeClassName"
