@@ -211,6 +211,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     fact each. `objects` are the objects that it concerns, besides those in the clauses. `said` quotes a
     Kubernetes component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
+    `absent` has the objects whose absence is the cause, as in `DeviceClass gpu`.
 
     `refusal` is set if the finding says why a scheduler refuses the Pods, or would refuse them.
     With `never`, a count has proved that the end of all other jobs is not enough. `is_unmodelled` means that
@@ -236,6 +237,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     agrees: bool | None = None
     remedies: tuple[Remedy, ...] = ()
     not_judged: tuple[str, ...] = ()
+    absent: tuple[str, ...] = ()
     resource: str | None = None
     results_from: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()

@@ -7,6 +7,7 @@ from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Se
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.admission.configuration.write import CONFIGURATION
@@ -169,8 +170,24 @@ class Submission(NamedTuple):
             assumed=self.assumed,
             would_help=render_remedies(untested, audience),
             warnings=self.dry_run.notes,
+            lacks=_all_that_is_absent(findings) or UNSET,
         )
         return job if complete else job.with_deadline_exceeded()
+
+
+def _all_that_is_absent(findings: Iterable[Finding]) -> tuple[str, ...]:
+    """Return the missing objects and resources that stop a job; empty if it has another cause too."""
+    causes = [each for each in findings if each.needs_change]
+    codes = {each.code for each in causes}
+    absent: list[str] = []
+    for cause in causes:
+        if cause.absent:
+            absent += cause.absent
+        elif cause.code == Code.SCHEDULING_RESOURCE_ABSENT:
+            absent.append(f"resource {cause.resource}")
+        elif codes.isdisjoint(cause.repeats):
+            return ()
+    return tuple(dict.fromkeys(absent))
 
 
 def submit_changed_jobs(

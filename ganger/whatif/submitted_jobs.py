@@ -57,6 +57,8 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     """The subject of the gang or tree of its Pods, which other jobs may share. Left out if it has none."""
     warnings: tuple[str, ...] = ()
     """Warnings about its manifest."""
+    lacks: tuple[str, ...] | UnsetType = UNSET
+    """The missing objects or resources, such as `DeviceClass gpu`. Left out unless only these stop it."""
 
     @property
     def subject(self) -> str:

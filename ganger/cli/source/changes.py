@@ -88,6 +88,11 @@ class RequestedChanges:
         return manifests
 
     @property
+    def skipped(self) -> Sequence[Manifest]:
+        """The manifests that are not applied, since ganger does not simulate their kinds."""
+        return () if self.apply is None else self.apply.skipped
+
+    @property
     def crds(self) -> list[Manifest]:
         """The skipped CustomResourceDefinitions that define the kind of a manifest, without their schemas."""
         if self.apply is None:

@@ -210,9 +210,10 @@ class LocalQuestions:
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
         """Simulate the changes and return their effects. Writes to the store only with `--save`."""
         from ganger.history.times.moments import parse_duration_us
+        from ganger.whatif.skipped_creators import with_doubts_from_skipped
         from ganger.whatif.whatif import whatif
 
-        return whatif(
+        result = whatif(
             self.cluster,
             asked.changes.apply_to,
             at=parse_moment_option(self.cluster, asked.at),
@@ -224,8 +225,9 @@ class LocalQuestions:
             unknown=asked.changes.jobs_of_unknown_kinds(self.cluster.state),
             dry_run=asked.changes.dry_run,
             pod_dry_run=asked.changes.pod_dry_run,
-            skipped=() if asked.changes.apply is None else asked.changes.apply.skipped,
+            skipped=asked.changes.skipped,
         )
+        return with_doubts_from_skipped(result, asked.changes.skipped)
 
     def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
         from ganger.history.excerpt import Excerpt, ExcerptBound

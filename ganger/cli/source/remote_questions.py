@@ -14,6 +14,7 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.rejections import Paging, RejectionFilter
 from ganger.report.totals import GroupBy, Report
+from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
 from ganger.why.answer.explanation import Explanation
 from ganger.why.operations.items import Changes
@@ -138,6 +139,7 @@ class RemoteQuestions:
                 raise
             del question["crds"]  # a server of an earlier release takes each kind for installed
             result = self._client.whatif(question)
+        result = with_doubts_from_skipped(result, changes.skipped)
         return mark_uncertain_starts_unknown(result)  # a server of an earlier release has not done so
 
 

@@ -32,6 +32,7 @@ class Objection(NamedTuple):
     clauses: tuple[Phrase, ...]
     remedies: tuple[Remedy, ...] = ()
     name: str = ""
+    absent: tuple[str, ...] = ()
 
 
 class CreationCheck(Check):
@@ -101,6 +102,7 @@ def creation_refused_finding(
         clauses=tuple(clauses),
         said=None if refusal is None else refusal.said,
         agrees=agrees,
+        absent=tuple(name for each in objections for name in each.absent),
         remedies=tuple(
             replace(each, commands=(*each.commands, *wake)) if each.commands else each
             for each in remedies.values()

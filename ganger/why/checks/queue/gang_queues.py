@@ -51,6 +51,7 @@ class GangQueueCheck(Check):
       limit for ever. See docs/reference/quota.md#volcano-and-kai.
     - `queue.unusable`: The Volcano or KAI Queue is not open, has child Queues, or has another
       `kai.scheduler/node-pool` than the PodGroup. Or the Queue or its parent does not exist.
+      Before 0.13, KAI also skips a Queue that names no parent.
     - `queue.unreadable`: A Volcano or KAI Queue has an invalid value, or its parents form a cycle.
     """
 
@@ -127,10 +128,12 @@ class GangQueueCheck(Check):
                 remedy = (Private(queue_ref(meant[0]), likely, f"{_ASK_FOR_A_QUEUE}, or "), *remedy)
             elif leaves:
                 remedy = (*remedy, ", or ", _choice_of_queues("use one of", leaves))
-            yield self.unusable_queue_finding((queue_ref(name), " does not exist"), remedy)
+            finding = self.unusable_queue_finding((queue_ref(name), " does not exist"), remedy)
+            yield replace(finding, absent=(f"Queue {name}",))
         else:
             why = (queue_ref(name), f", the parent of {chain[-1].name}, does not exist")
-            yield self.unusable_queue_finding(why, ("create ", queue_ref(name)))
+            finding = self.unusable_queue_finding(why, ("create ", queue_ref(name)))
+            yield replace(finding, absent=(f"Queue {name}",))
 
     def unusable_queue_finding(self, why: Phrase, remedy: Phrase, *commands: str) -> Finding:
         return Finding(

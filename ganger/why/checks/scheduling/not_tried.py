@@ -10,7 +10,7 @@ from ganger.domain.describing.next_try import describe_min_count_shortfall, desc
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest, RecreateObjects
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.alpha_groups import WORKLOAD_OF_PODS_VERSION
 from ganger.domain.kube.kinds import POD, WORKLOAD
 from ganger.domain.kube.wording import count_noun, first_few
@@ -30,6 +30,7 @@ from ganger.why.checks.scheduling.unplaced_pods import (
     pods_summary_phrase,
 )
 from ganger.why.explaining.analysis import RootCause
+from ganger.why.explaining.misfits.devices import missing_claim_obstacles
 
 _MAX_ORPHANS: Final = 3
 _PARENT_FIELD: Final = "parentCompositePodGroupName"
@@ -103,10 +104,7 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
         and not unit.reported.has_only_scheduling_gates
         and unit.reported.missing_resource_claim_gate is not None
     ):
-        lacks = pods_summary_phrase(case, waiting, "lacks a claim", "lack a claim")
-        return _not_tried_finding(
-            unit, Code.SCHEDULING_MISSING_CLAIM, lacks, (unit.reported.missing_resource_claim_gate.text,)
-        )
+        return _missing_claim_finding(case, unit, unit.reported.missing_resource_claim_gate.text)
     stands = describe_next_attempt(case.state, entity, case.now)
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
         if entity.gate.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
@@ -144,13 +142,33 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
         lacks = pods_summary_phrase(case, waiting, "lacks a claim", "lack a claim")
         finding = _not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, *(below or ((stands,),)))
-        return replace(finding, remedies=create_missing_objects_remedies(cause))
+        return replace(finding, remedies=create_missing_objects_remedies(cause), absent=_absent_claims(case))
     if cause is not None and (group := blocking_group_of(case, cause)) is not None:
         return _tree_without_quorum_finding(case, unit, group, cause)
     finding = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (stands,), *below)
     if _lacks_only_pods_of_other_schedulers(unit):
         return replace(finding, repeats=(Code.SCHEDULING_NO_SCHEDULER,))
     return _explain_minimum_above_job_size(case, unit, finding)
+
+
+def _missing_claim_finding(case: Case, unit: SchedulingUnit, gate: str) -> Finding:
+    gated = sum(pod.key in case.state.claims.gates for pod in case.job.pending)
+    lacks = pods_summary_phrase(case, gated or len(unit.pods), "lacks a claim", "lack a claim")
+    absent = _absent_claims(case)
+    clauses = [(f"{name} was not found",) for name in absent[:MAX_SHOWN]] or [(gate,)]
+    return replace(_not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, *clauses), absent=absent)
+
+
+def _absent_claims(case: Case) -> tuple[str, ...]:
+    obstacles = (each for pod in case.job.pending for each in missing_claim_obstacles(case.state, pod))
+    return tuple(dict.fromkeys(name for each in obstacles for name in each.absent))
+
+
+def _absent_groups(unit: SchedulingUnit) -> tuple[str, ...]:
+    keys = sorted({pod.group for pod in unit.pods if pod.group})
+    chains = (unit.state.forest.ancestor_chain(POD_GROUP, key) for key in keys)
+    refs = (Ref.parse(chain.missing) for chain in chains if chain.missing)
+    return tuple(f"{ref.kind} {ref.name}" for ref in refs)
 
 
 def _lacks_only_pods_of_other_schedulers(unit: SchedulingUnit) -> bool:
@@ -165,12 +183,14 @@ def _missing_group_finding(unit: SchedulingUnit, stands: str) -> Finding:
     code = Code.SCHEDULING_MISSING_GROUP
     unread = ", or it is not among the objects that were read" if unit.state.is_observe_only else ""
     if (reference := unit.workload_ref) is None:
-        return _not_tried_finding(unit, code, ("a group of it is missing",), (f"{stands}{unread}",))
+        finding = _not_tried_finding(unit, code, ("a group of it is missing",), (f"{stands}{unread}",))
+        return replace(finding, absent=_absent_groups(unit))
     key = f"{unit.record.namespace}/{reference.name}"
     workload = f"Workload {key} ({WORKLOAD_OF_PODS_VERSION})"
     if key not in unit.state.other_objects.get(WORKLOAD.name, {}):
         clause = f"spec.workloadRef names {workload}, which does not exist{unread}"
-        return _not_tried_finding(unit, code, ("its Workload is missing",), (clause,))
+        finding = _not_tried_finding(unit, code, ("its Workload is missing",), (clause,))
+        return replace(finding, absent=(f"Workload {reference.name}",))
     clause = f"spec.workloadRef names the pod group {reference.pod_group}, which {workload} does not have"
     cure = (
         f"correct workloadRef.podGroup, or recreate Workload {key} with the pod group {reference.pod_group}"

@@ -157,6 +157,7 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
             finding,
             objects=tuple(map(Ref.parse, cause.objects)),
             resource=cause.resource,
+            absent=cause.absent,
             remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
             repeats=_WHY_NONE_IS_FREE if shortage or cause.kind is CauseKind.RESOURCES else (),
         )

@@ -404,7 +404,7 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
     if entity.gate is None or entity.gate.plugin != DynamicResources.name:
         return None
     for pod in state.pending_pods_of(entity):
-        for obstacle in _missing_claim_obstacles(state, pod):
+        for obstacle in missing_claim_obstacles(state, pod):
             groups = (
                 () if pod.group is None else state.forest.ancestor_chain(POD_GROUP.name, pod.group).groups
             )
@@ -419,7 +419,7 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
     return None
 
 
-def _missing_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
+def missing_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
     claimant = claims_that_can_be_evaluated(state, pod)
     names = claimant.claim_names_by_entry()
     for entry in claimant.entries:
@@ -437,7 +437,7 @@ def _missing_object_obstacle(name: str, pod: Pod) -> ClaimObstacle:
 
 
 def _unusable_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
-    yield from _missing_claim_obstacles(state, pod)
+    yield from missing_claim_obstacles(state, pod)
     for name in filter(None, claims_that_can_be_evaluated(state, pod).claim_names_by_entry().values()):
         claim = state.devices.claims.get(f"{pod.namespace}/{name}")
         if claim is None or claim.allocation is not None:

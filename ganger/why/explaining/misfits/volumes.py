@@ -381,7 +381,16 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
                 claim, f"has the name for its ephemeral volume {use.name}, but was not created for this Pod"
             )
         elif not claim.is_bound and not objects.has_delayed_binding(claim):
-            yield obstacle_naming_claim(claim, f"is not bound: {_unbound_reason(objects, claim)}")
+            obstacle = obstacle_naming_claim(claim, f"is not bound: {_unbound_reason(objects, claim)}")
+            yield obstacle._replace(absent=_absent_volume_or_class(objects, claim))
+
+
+def _absent_volume_or_class(objects: VolumeObjects, claim: VolumeClaimFacts) -> tuple[str, ...]:
+    if claim.volume is not None:
+        return () if objects.volume_of(claim) else (f"PersistentVolume {claim.volume}",)
+    if claim.request.storage_class and objects.class_of(claim) is None:
+        return (f"StorageClass {claim.request.storage_class}",)
+    return ()
 
 
 def describe_claim_binding(state: State, claim: VolumeClaimFacts) -> str:

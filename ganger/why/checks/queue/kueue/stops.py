@@ -80,13 +80,14 @@ class WorkloadPreconditionsCheck(Check):
 
 def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
     classes = queued.priority_classes
-    return kueue_finding(
+    finding = kueue_finding(
         queued,
         "queue.objectMissing",
         [(f"WorkloadPriorityClass {name} does not exist, so Kueue creates no Workload",)],
         [priority_class_remedy(queued, *each) for each in classes[:2]]
         or [Remedy(kind=Fix.CREATE_OBJECT, phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
     )
+    return replace(finding, absent=(f"{WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))
 
 
 def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
@@ -227,7 +228,8 @@ def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
         create = Remedy(
             kind=create.kind, phrase=create.phrase, edits=(PutObject(flavor),), subjects=(ref.subject,)
         )
-    return kueue_finding(queued, "queue.objectMissing", clauses, [*switch_queue_remedies(queued), create])
+    finding = kueue_finding(queued, "queue.objectMissing", clauses, [*switch_queue_remedies(queued), create])
+    return replace(finding, absent=(f"{ref.kind} {ref.name}",))
 
 
 def _cannot_tell_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
