@@ -1,6 +1,9 @@
 """Signs that an observed cluster has objects which its log does not have.
 
 A dump can leave some out, and a recording or an audit log can begin after they were created.
+
+A list from kubectl may be incomplete, so a claim counts as missing only if ganger has read an older claim
+of that namespace. If the scheduler also says `not found`, any claim of that namespace is enough.
 """
 
 from collections.abc import Iterable, Iterator

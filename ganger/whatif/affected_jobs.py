@@ -1,4 +1,7 @@
-"""The effects of a change by job: a group, or all Pods without a group that one workload has made."""
+"""The effects of a change by job: a group, or all Pods without a group that one workload has made.
+
+A job counts once. If it gains or loses Pods, that is its effect, whatever the shift of its start.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -2,6 +2,9 @@
 
 In the changed fork, evicted Workloads lose their Pods at once, and admitted ones get theirs. What Kueue would
 do in both forks is done in neither.
+
+If all Pod templates of a job name the same LocalQueue, the job enters that LocalQueue, as if it had the
+label itself.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,4 +1,10 @@
-"""Refuses the manifests that kubectl, an API server or an operator would refuse, before `whatif` runs."""
+"""Refuses the manifests that kubectl, an API server or an operator would refuse, before `whatif` runs.
+
+ganger assumes that KubeRay's feature gates are on if they are on by default, as for `deletionStrategy`. It
+does not validate the Services in a Ray job. Only a dry run finds a change of the immutable `subGroupSize`
+or `gcsFaultToleranceOptions.backend`. An older operator may have accepted a job that runs already. So a
+rule of its controller gives only a warning, unless ganger sees that the change breaks it.
+"""
 
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,4 +1,11 @@
-"""Sends one Pod of each template of a job to an API server's dry run, and uses the Pod that comes back."""
+"""Sends one Pod of each template of a job to an API server's dry run, and uses the Pod that comes back.
+
+The Pod's owner has the real kind, such as a ReplicaSet for a Deployment, a Job for a JobSet, or a
+RayCluster for a RayJob. The owner's name can differ from the real name.
+
+ganger's own checks decide on a refusal for a quota, or for an object that the change or the operator
+creates. If the Pod only names such an object, it is sent again without that name.
+"""
 
 import dataclasses
 import re

@@ -1,4 +1,10 @@
-"""What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
+"""What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due.
+
+ganger applies all manifests, and checks the first job. It then looks at the deadline before each further
+job, and between the steps of the simulation. The remaining jobs get "cannot tell", and have no Pods in a
+saved copy. A large job, and the summary of the results, can end some seconds after the deadline. A server
+also stops if its client leaves, unless the copy is to be saved.
+"""
 
 import time
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence

@@ -2,6 +2,12 @@
 
 Requests of users and changes from outside are made again at the same times. Decisions of the scheduler and
 actions of simulated nodes and controllers are left out, since the fork has its own.
+
+A Pod keeps its recorded node only if it was already bound when the recorder first saw it.
+
+A Pod that was deleted before it finished is deleted at the same time. A Pod that only kube-scheduler
+preempted ends as its recorded replacement did, or else with its group. A Pod that failed because another
+Pod was preempted also fails.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,8 @@
-"""Edits of whole jobs: their templates, their deletion, and their number of Pods."""
+"""Edits of whole jobs: their templates, their deletion, and their number of Pods.
+
+A remedy lowers a minimum where it is set: in `minMember`, the label `min-available`, or KAI's annotation.
+It shrinks a job only if the minimum follows the job's size, or is a label in its template.
+"""
 
 import dataclasses
 from collections.abc import Callable, Iterable, Sequence
