@@ -37,7 +37,7 @@ from ganger.report.tracked_pods import TrackedPods
 from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 12
+FORMAT: Final = 13
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -162,6 +162,7 @@ class JobTracker:
         for name, absence in sorted(state.absent.items()):
             note_deleted_node(self.follower.nodes, name, absence.at)
         self._nodes.record_capacity(sorted(state.node_records), state.at, is_late=True)
+        self._kept.nodes.in_first_list = not self.follower.seen.slack  # a watch has listed before the cut
         for kind, objects in sorted(state.read_objects.items()):
             for key in sorted(objects) if is_job_kind(kind) else ():
                 self._parts.add_job_object(kind, objects[key])
@@ -333,7 +334,7 @@ class JobTracker:
         seen, is_late, manifest = self._pods.seen, False, getattr(cause, "object", None)
         if isinstance(manifest, msgspec.Raw) and self._kept.nodes.in_first_list:
             created = parse_time_or(read_metadata(manifest).creation_timestamp, seen.at)
-            is_late = not seen.slack or seen.log_or_object_time(created) < seen.at
+            is_late = not seen.slack or seen.log_or_object_time(created) < self._kept.begins
         changed = self._nodes.record_capacity(nodes, seen.at, is_late=is_late)
         if in_use := {node for node in changed if self.state.nodes.pods(node)}:
             self._pods.recount_gpus_on_nodes(in_use)

@@ -178,6 +178,13 @@ def test_listed_node_counts_as_ready_until_its_last_transition_time(tmp_path):
     assert (hours.idle_while_jobs_waited, hours.on_nodes_not_ready) == pytest.approx((2, 16), abs=0.01)
 
 
+def test_node_that_joined_in_a_gap_does_not_count_for_the_whole_record(sqlite_store):
+    record, joined = Record(sqlite_store, _node()), _node()
+    joined["metadata"].update(name="joined", uid="joined", creationTimestamp=record.time(9))
+    record.after(10).write([{"type": "ADDED", "object": joined}])
+    assert record.after(1).report().gpu_hours.allocatable == 8 * 11 + 8 * 1
+
+
 def test_report_by_gpu_model_splits_hours_and_gives_wait_to_first_model(sqlite_store):
     (job, first), (_, second) = (job_with(way, "a", 1, "Running") for way in ("time-slices", "mig-single"))
     record = Record(
