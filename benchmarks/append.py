@@ -2,6 +2,7 @@
 
 Both use a write-ahead log, and sync it at each commit. Both get the same payloads as plain data, and encode
 them. Only ganger chains hashes, compresses lines, and indexes an event under each of its subjects.
+More than half of its time is spent in SQLite, where it also writes the head and that index.
 """
 
 import tempfile

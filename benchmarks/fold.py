@@ -1,4 +1,7 @@
-"""Fold a million events from an SQLite file, in events for a CPU second."""
+"""Fold a million events from an SQLite file, in events for a CPU second.
+
+Reading, checking and decoding are about a third of a fold, and no type of event takes much more than 20%.
+"""
 
 import sqlite3
 import tempfile

@@ -1,7 +1,7 @@
 """How often a gang of the demo's trace has started a minute after the jobs that `why` told it to wait for.
 
 Each answer is followed on two copies of its moment: a quiet one, on which no job arrives, and one that
-replays the trace's later jobs.
+replays the trace's later jobs. The run takes half an hour.
 """
 
 from collections import Counter
