@@ -83,7 +83,7 @@ rules:
 - apiGroups: [workload.codeflare.dev]
   resources: [appwrappers]
   verbs: [list, watch]
-# Optional: the node groups of Cluster Autoscaler. ganger reads it only in kube-system.
+# Optional: the node groups of Cluster Autoscaler. ganger reads it only in kube-system, or in GANGER_AUTOSCALER_NAMESPACE.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [cluster-autoscaler-status]

@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import PERSISTENT_VOLUME
 from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.workloads.queues.volcano import DEFAULT_QUEUE
-from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT
+from ganger.domain.workloads.read_kinds.autoscaler_status import is_status_subject
 
 NAMESPACE_FIELDS: Final = ("namespaceSelector", "namespaces")
 """The fields with which a cluster-wide object chooses namespaces. No tenant sees their values."""
@@ -38,7 +38,7 @@ def needs_cluster_wide_right(subject: str) -> bool:
 
     False for a PersistentVolume, which the namespaces that claim it may see too.
     """
-    if subject == STATUS_SUBJECT:
+    if is_status_subject(subject):
         return True  # a provider's error can name an account
     kind, slash, _ = subject.partition("/")
     return bool(slash) and kind in CROSS_NAMESPACE_KINDS and kind != PERSISTENT_VOLUME.name

@@ -88,7 +88,7 @@ rules:
     resources: [appwrappers]
     verbs: [list, watch]
 
-  # Optional: the node groups of Cluster Autoscaler. ganger reads it only in kube-system.
+  # Optional: the node groups of Cluster Autoscaler. ganger reads it only in kube-system, or in GANGER_AUTOSCALER_NAMESPACE.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [cluster-autoscaler-status]

@@ -10,6 +10,8 @@ checkSecrets: true
 
 # The right to read one ConfigMap, cluster-autoscaler-status. With false, ganger does not know the autoscaler's node groups.
 readAutoscalerStatus: true
+# The namespace of that ConfigMap; "" means kube-system. The autoscaler's own chart uses the namespace of its release.
+autoscalerNamespace: ""
 
 image:
   repository: ganger # build it with deploy/Containerfile, and name your registry here

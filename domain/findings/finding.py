@@ -248,6 +248,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     shortage: NodeShortage | QuotaShortage | None = None
     standing: str = ""
     is_detail: bool = False
+    allows_manual_nodes: bool = False
+    """Whether this answer of an autoscaler leaves the advice to add nodes by hand."""
 
     @property
     def stage(self) -> Stage:

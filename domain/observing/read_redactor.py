@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube.kinds import EVENT, POD
+from ganger.domain.kube.kinds import EVENT
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, VerdictObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
@@ -19,14 +19,15 @@ from ganger.domain.redaction.redaction import Redactor
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
 from ganger.domain.state.wanted_pods import SUMMARY
-from ganger.domain.workloads.controllers.scale_up import autoscaler_marks
+from ganger.domain.workloads.controllers.autoscaler_signs import autoscaler_marks
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_scheduler
 from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.read_kinds.autoscaler_status import (
     AUTOSCALER_STATUS,
-    STATUS_SUBJECT,
+    DEFAULT_STATUS_NAMESPACE,
+    is_status_subject,
     status_without_messages,
 )
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, stored_event_key
@@ -144,13 +145,7 @@ class ReadRedactor(Redactor):
         return {"about": about, "key": key, "object": msgspec.Raw(canonical_json(redacted))}
 
     def _marks_of(self, manifest: Mapping[str, Any]) -> list[str]:
-        metadata = manifest["metadata"]
-        signs = list(metadata.get("labels") or ())
-        if manifest["kind"] == POD.name:
-            signs = [metadata["name"], *(key for key in signs if key.startswith("("))]
-        else:
-            signs += (each.get("key", "") for each in (manifest.get("spec") or {}).get("taints") or ())
-        return [*super()._marks_of(manifest), *autoscaler_marks(signs)]
+        return [*super()._marks_of(manifest), *autoscaler_marks(manifest)]
 
     def _redact_scheduler_name(self, name: str) -> str:
         return name if adapter_for_scheduler(name) else super()._redact_scheduler_name(name)
@@ -162,8 +157,8 @@ class ReadRedactor(Redactor):
         namespace, _, name = key.partition("/")
         if kind == "ServiceAccount" and name == _DEFAULT_ACCOUNT:
             return f"{self.name(namespace)}/{name}"
-        if f"{kind}/{key}" == STATUS_SUBJECT:
-            return key
+        if is_status_subject(f"{kind}/{key}"):
+            return key if namespace == DEFAULT_STATUS_NAMESPACE else f"{self.name(namespace)}/{name}"
         if kind == LEASE.kind.name and namespace == LEASE_NAMESPACE:
             return f"{namespace}/{self._redact_scheduler_name(name)}"
         uid, _, slot = name.rpartition(".")

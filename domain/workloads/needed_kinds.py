@@ -21,7 +21,7 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_kind
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, STATUS_KEY
+from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
 from ganger.domain.workloads.read_kinds.published_policy import LEASE
 from ganger.domain.workloads.registry import READ_KINDS
 
@@ -61,11 +61,11 @@ DECLARED: Final = {
 EVENTS: Final = frozenset({("", "Event"), ("events.k8s.io", "Event")})
 
 
-def is_needed_kind(api_group: str, kind: str, key: str = "") -> bool:
-    """Whether objects of this kind can matter to the start of a job. Of ConfigMaps, only one `key` does."""
+def is_needed_kind(api_group: str, kind: str) -> bool:
+    """Whether objects of this kind can matter to the start of a job. ConfigMaps are read only by name."""
     name = api_group, kind
     if DECLARED.get(name) is AUTOSCALER_STATUS:
-        return key == STATUS_KEY
+        return False
     return (
         name in SCHEDULING_KINDS_BY_NAME
         or name in EVENTS

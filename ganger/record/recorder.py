@@ -131,6 +131,7 @@ class Recorder:
         self.progress = progress or RecorderProgress()
         self._hook, self._cluster, self._now = hook, cluster, cluster.clock.now
         self._gpu_resources = gpu_resources
+        self._autoscaler = AutoscalerFollower(client, cluster.state)
         declarations = logged_job_kinds(cluster.state) if declarations is None else declarations
         discover = partial(discover_collections, client, namespaces, left_out, declarations)
         self._collections = discover()
@@ -177,7 +178,6 @@ class Recorder:
             awaited=self._awaited,
         )
         self._reflectors.minor = minor
-        self._autoscaler = AutoscalerFollower(client)
         self._tick_s = TICK_S
         self._stopped = Flag()
         self._seen: list[Observation] = []

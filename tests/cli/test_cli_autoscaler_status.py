@@ -1,18 +1,25 @@
 """The status of Cluster Autoscaler, from files and from a real API server."""
 
 import json
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
+from ganger.domain.workloads.trimming.observed_manifests import best_effort_object_key
+from ganger.record.autoscaler_follower import AutoscalerFollower
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.opening import resolve_cluster_access
 from ganger.testing.manifests import node, pod
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects.autoscaler_status import config_map, status_text
+from support.questions.asking import case_of
 from support.real_cluster.cluster import node_of, shared_cluster
 
 NOW = datetime(2026, 5, 4, 12, tzinfo=UTC)
 MAY_ADD = "Cluster Autoscaler may add nodes"
+VARIABLE = "GANGER_AUTOSCALER_NAMESPACE"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 
 
@@ -87,6 +94,56 @@ def test_a_log_has_no_other_config_map_and_a_redacted_log_has_only_the_error_cod
     assert "QUOTA_EXCEEDED" in redacted
     assert "errorMessage" not in redacted
     assert '"key":"kube-system/cluster-autoscaler-status"' in redacted
+
+
+@pytest.mark.slow
+def test_a_status_in_another_namespace_needs_the_setting_but_its_log_does_not(ganger, monkeypatch):
+    saved = _save(node("system"), config_map(status_text(NOW), namespace="zzscaling"))
+    answer = _whatif(ganger, "--from", saved)
+    assert MAY_ADD not in answer
+    assert f"set {VARIABLE}=zzscaling" in answer
+    monkeypatch.setenv(VARIABLE, "zzscaling")
+    ganger("log", "import", saved)
+    monkeypatch.delenv(VARIABLE)
+    redacted = ganger("log", "export", "--redact").out
+    assert "zzscaling" not in redacted
+    Path("log.jsonl").write_text(redacted)
+    assert MAY_ADD in _whatif(ganger, "--from", "log.jsonl")
+
+
+def test_the_setting_must_name_a_namespace(ganger, monkeypatch):
+    monkeypatch.setenv(VARIABLE, "a/b")
+    assert f'{VARIABLE}: Invalid value: "a/b"' in _whatif(ganger, "--from", _save(node("system")))
+
+
+@pytest.mark.parametrize(("namespace", "is_marked"), [("kube-system", True), ("default", False)])
+def test_a_redacted_log_marks_only_the_pod_of_a_real_autoscaler(ganger, namespace, is_marked):
+    ganger("log", "import", _save(node("system"), pod("karpenter-1", node="system", namespace=namespace)))
+    assert ("(karpenter)" in ganger("log", "export", "--redact").out) == is_marked
+
+
+@needs_assets
+@pytest.mark.slow
+def test_the_setting_reaches_questions_dumps_and_records(ganger, tmp_path, monkeypatch):
+    with case_of([pod("a", namespace="default"), config_map("")], "Pod/default/a") as before_setting:
+        state = before_setting.state
+    monkeypatch.setenv(VARIABLE, "default")
+    with shared_cluster(tmp_path) as cluster:
+        status = config_map(status_text(datetime.now(UTC)), namespace="default")
+        cluster.client.post("/api/v1/namespaces/default/configmaps", json=status).raise_for_status()
+        live = "--kubeconfig", str(cluster.kubeconfig)
+        assert MAY_ADD in _whatif(ganger, *live)
+        ganger("dump", "-o", "dump.json", *live)
+        with closing(ApiClient(resolve_cluster_access(kubeconfig=cluster.kubeconfig))) as client:
+            follower = AutoscalerFollower(client, state)
+            with follower.running(retry_s=60):
+                changes = [(each.change, best_effort_object_key(each.object)) for each in follower.take()]
+    assert changes == [
+        ("DELETED", "kube-system/cluster-autoscaler-status"),
+        ("ADDED", "default/cluster-autoscaler-status"),
+    ]
+    monkeypatch.delenv(VARIABLE)
+    assert MAY_ADD in _whatif(ganger, "--from", "dump.json")
 
 
 @needs_assets

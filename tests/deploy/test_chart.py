@@ -109,6 +109,13 @@ def test_chart_can_omit_the_right_to_read_the_autoscalers_status() -> None:
     assert _rendered({"readAutoscalerStatus": False}) == expected
 
 
+@pytest.mark.parametrize("mode", ["scheduler", "recorder"])
+def test_chart_names_the_namespace_of_the_autoscalers_status(mode: str) -> None:
+    deployment = _rendered({"mode": mode, "autoscalerNamespace": "scaling"})[f"Deployment/ganger-{mode}"]
+    (container,) = deployment["spec"]["template"]["spec"]["containers"]
+    assert {"name": "GANGER_AUTOSCALER_NAMESPACE", "value": "scaling"} in container["env"]
+
+
 def test_chart_version_and_policy_schema_match_the_code() -> None:
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)

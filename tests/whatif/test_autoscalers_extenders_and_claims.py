@@ -45,8 +45,8 @@ def with_karpenter(*objects):
     return cluster_of(node("k", cpu="64", gpu=8, labels={POOL: "a", TYPE: "large"}), *objects)
 
 
-def running(name, spec=None):
-    made = pod(name, node="n0", namespace="default") | {"status": {"phase": "Running"}}
+def running(name, spec=None, namespace="default", **fields):
+    made = pod(name, node="n0", namespace=namespace, **fields) | {"status": {"phase": "Running"}}
     return made | {"spec": made["spec"] | (spec or {})}
 
 
@@ -103,13 +103,20 @@ def test_start_is_unknown_only_if_karpenter_node_pool_could_add_a_fitting_node(
     ("sign", "name"),
     [
         (node("k", labels={POOL: "a"}), "Karpenter"),
-        (running("karpenter-1"), "Karpenter"),
-        (running("aws-cluster-autoscaler-1"), "Cluster Autoscaler"),
+        (running("karpenter-1", namespace="kube-system"), "Karpenter"),
+        (
+            running("aws-cluster-autoscaler-1", labels={"app.kubernetes.io/name": "aws-cluster-autoscaler"}),
+            "Cluster Autoscaler",
+        ),
         (
             node("k", taints=[{"key": "DeletionCandidateOfClusterAutoscaler", "effect": "PreferNoSchedule"}]),
             "Cluster",
         ),
         (running("horizontal-autoscaler"), ""),
+        (running("karpenter-1", {"priority": 2_000_000_000}), "Karpenter"),
+        (running("notebook-karpenter"), ""),
+        (running("my-cluster-autoscaler-1", labels={"app": "my-cluster-autoscaler"}), ""),
+        (node("k", labels={"example.com/move-to-karpenter": "yes"}), ""),
     ],
 )
 def test_autoscaler_detected_by_pod_label_or_taint_makes_start_unknown(submit, sign, name):

@@ -1,6 +1,6 @@
 {{- /* Makes no object. Refuses extras that clash with the chart or each other, which the schema cannot say clearly. */}}
 {{- $chart := "the chart" }}
-{{- $variables := dict "GANGER_STORE" "store.existingSecret or store.url" "GANGER_CLUSTER" "clusterName" "NAMESPACE" $chart }}
+{{- $variables := dict "GANGER_STORE" "store.existingSecret or store.url" "GANGER_CLUSTER" "clusterName" "GANGER_AUTOSCALER_NAMESPACE" "autoscalerNamespace" "NAMESPACE" $chart }}
 {{- $volumes := dict "tmp" $chart "config" $chart "tls" $chart }}
 {{- $paths := dict "/tmp" $chart "/etc/ganger/config" $chart "/etc/ganger/tls" $chart }}
 

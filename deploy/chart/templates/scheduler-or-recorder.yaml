@@ -71,6 +71,9 @@ spec:
             - {{ quote . }}
             {{- end }}
           {{- include "ganger.container" . | nindent 10 }}
+            {{- with .Values.autoscalerNamespace }}
+            - {name: GANGER_AUTOSCALER_NAMESPACE, value: {{ quote . }}}
+            {{- end }}
             {{- include "ganger.more" .Values.extraEnv | indent 12 }}
           ports:
             - {name: metrics, containerPort: 8471}

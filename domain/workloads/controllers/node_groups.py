@@ -21,13 +21,16 @@ from ganger.domain.kube.taints import format_taint, is_taint_tolerated
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
+from ganger.domain.workloads.controllers.autoscaler_signs import autoscalers_with_signs
 from ganger.domain.workloads.controllers.disk_affinity import shape_without_disks
 from ganger.domain.workloads.controllers.node_pools import allows_zone
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.autoscaler_status import NodeGroup, autoscaler_status
 from ganger.domain.workloads.reporters.cluster_autoscaler import (
     AT_MAXIMUM,
+    FIXED_POOL,
     IN_BACKOFF,
+    NO_GROUPS,
     SKIP_REASONS,
     UNHEALTHY,
     UNTOLERATED_TAINT,
@@ -36,11 +39,13 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import (
     Distance,
     ScaleUpObstacle,
     count_refusal_reasons,
+    has_reason,
     short_group_name,
     size_obstacle,
     taint_keys_in,
     taint_obstacle,
 )
+from ganger.domain.workloads.reporters.karpenter import KARPENTER
 
 _GROUP_LABEL: Final = re.compile(r"(?:node|agent|instance)-?(?:group|pool)(?:-name)?$")
 _EKS_GROUP: Final = re.compile(r"eks-(.+)-\w{8}(?:-\w{4}){3}-\w{12}|eksctl-.+?-nodegroup-(.+)-NodeGroup-\w+")
@@ -91,6 +96,8 @@ class NodeGroups:
         self._shape = shape
         status = autoscaler_status(state)
         self.all = status.groups if status else ()
+        self._has_no_groups = status is not None and status.has_no_groups
+        self._has_karpenter = KARPENTER in autoscalers_with_signs(state)
 
     @property
     def suitable_nodes(self) -> Sequence[NodeFacts]:
@@ -105,13 +112,37 @@ class NodeGroups:
         return _SUITS in self._mismatches_by_group.get(group.name, ())
 
     def obstacle_in_status(self) -> ScaleUpObstacle | None:
-        """Return what stops the candidates, if the status shows that none of them can grow."""
+        """Return why no suitable group can grow, if the status shows that."""
+        if self._has_no_groups:
+            return NO_GROUPS
         if any(each.is_scaling_up or not skip_reason(each) for each in self.candidates):
             return None
-        return _join_alternatives(_group_obstacles(self.candidates))
+        return self._with_fixed_pool(_join_alternatives(_group_obstacles(self.candidates)))
 
     def obstacle_in_refusal(self, message: str, *, has_nodes_coming: bool) -> ScaleUpObstacle | None:
         """Return the reasons of a refusal that concern the Pods, as alternatives if there are several."""
+        if self._has_no_groups or not has_reason(message):
+            return self.obstacle_in_status() or self._with_fixed_pool(None)
+        return self._with_fixed_pool(self._obstacle_in_reasons(message, has_nodes_coming=has_nodes_coming))
+
+    def _with_fixed_pool(self, of_groups: ScaleUpObstacle | None) -> ScaleUpObstacle | None:
+        """Add to the groups' obstacle that the suitable nodes are in no group, or may be in none."""
+        if not self.suitable_nodes or self._has_karpenter or any(map(self.is_known_to_suit, self.all)):
+            return of_groups
+        are_groups_matched = all(
+            each.name in self._mismatches_by_group for each in self.all if each.registered
+        )
+        if not (self.all and are_groups_matched):
+            if of_groups is None or of_groups.distance <= Distance.NOT_READY:
+                return of_groups  # the skipped group may be that of the suitable nodes
+            return of_groups._replace(allows_manual_nodes=True)
+        if of_groups is not None:
+            is_near_miss = of_groups.distance is Distance.TAINT or of_groups == VOLUMES_OUT_OF_REACH
+            if self.candidates or is_near_miss:
+                return of_groups._replace(why=f"{of_groups.why}; {FIXED_POOL.why}", allows_manual_nodes=True)
+        return FIXED_POOL
+
+    def _obstacle_in_reasons(self, message: str, *, has_nodes_coming: bool) -> ScaleUpObstacle | None:
         reasons = count_refusal_reasons(message)
         # 1. Each kind of unsuitable node explains the reasons of one group, unless its group was skipped.
         explained = Counter[ScaleUpObstacle]()
@@ -196,7 +227,10 @@ class NodeGroups:
         return sorted(set().union(*tested) - {_SUITS})
 
     def _nearest_mismatches(self, *, is_last_resort: bool) -> list[_Mismatch]:
-        """Return the mismatches of nodes that have the Pods' devices; as a last resort, of any nodes."""
+        """Return the mismatches of nodes that have the Pods' devices; as a last resort, of any nodes.
+
+        As a last resort, those that fail the fewest filters count; otherwise those that fail only one.
+        """
         if self.suitable_nodes and not is_last_resort:
             return []
         mismatches = sorted(self._nodes.keys() - {_SUITS}, reverse=True)

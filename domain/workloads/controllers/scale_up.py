@@ -3,7 +3,6 @@
 `why`, `whatif` and `ganger schedule` all ask here.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
@@ -15,6 +14,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.autoscaler_signs import autoscalers_with_signs
 from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import (
@@ -24,7 +24,6 @@ from ganger.domain.workloads.controllers.node_pools import (
     read_node_pools,
     resolve_label_alias,
 )
-from ganger.domain.workloads.controllers.unlisted_capacity import program_name_hints
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -47,7 +46,6 @@ SINGLE_ZONE_REMEDY: Final = (
 
 _ZONE_SUFFIXES: Final = ("/zone", "/zone-id", "/region")
 """The ends of the label keys for which all nodes of a zone have one value."""
-_SIGNS: Final = {CLUSTER_AUTOSCALER: "cluster-autoscaler|ClusterAutoscaler", KARPENTER: "karpenter"}
 
 
 class AutoscalerOutlook(NamedTuple):
@@ -61,23 +59,16 @@ class AutoscalerOutlook(NamedTuple):
     has_pools: bool = False
 
 
-def autoscaler_marks(texts: Iterable[str]) -> list[str]:
-    """Return the label keys, such as `(karpenter)`, that replace the signs in `texts` in a redacted log."""
-    hints = "\n".join(texts)
-    return [f"({found[0]})" for sign in _SIGNS.values() if (found := re.search(sign, hints))]
-
-
 @once_per_state
 def autoscaler_of(state: State) -> str:
     """Return the name of the cluster's autoscaler, by its status, signs or NodePools; empty if none."""
     status = autoscaler_status(state)
-    if status and status.groups:
+    with_signs = autoscalers_with_signs(state)
+    if status and (status.is_halted or status.has_no_groups) and KARPENTER in with_signs:
+        return KARPENTER
+    if status and (status.groups or not with_signs):
         return CLUSTER_AUTOSCALER
-    hints = "\n".join(program_name_hints(state))
-    found = (name for name, sign in _SIGNS.items() if re.search(sign, hints))
-    if state.read_objects.get(NODE_POOL.name):
-        return next(found, KARPENTER)
-    return next(found, CLUSTER_AUTOSCALER if status else "")
+    return next(iter(with_signs), "")
 
 
 def scale_up_answers(events: Iterable[Quoted]) -> Iterator[ScaleUpAnswer]:

@@ -11,7 +11,6 @@ from ganger.domain.workloads.controllers.node_pools import ANY_NUMBER
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
-from ganger.domain.workloads.read_scope import is_redacted
 
 
 def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
@@ -20,7 +19,7 @@ def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
     Pods of any scheduler count as evidence, since a webhook can redirect a new Pod to that scheduler.
     """
     used = {name for _, name in scheduler_resource_pairs(state)}
-    if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in program_name_hints(state)):
+    if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _program_name_hints(state)):
         used.update(HAMI_RESOURCES)
     unlisted = used.intersection(asked) - allocatable_resource_names(state)
     return sorted(
@@ -51,17 +50,14 @@ def scheduler_resource_pairs(state: State) -> frozenset[tuple[str, str]]:
 
 
 @once_per_state
-def program_name_hints(state: State) -> frozenset[str]:
-    """Collect strings that may reveal installed add-ons, such as an autoscaler or a GPU extender.
+def _program_name_hints(state: State) -> frozenset[str]:
+    """Collect strings that may reveal installed add-ons, such as a GPU extender.
 
-    They are node label and taint keys, Pod and scheduler names, and the sources of Events. In a redacted log,
-    a label stands for the name of an autoscaler's Pod.
+    They are node label and taint keys, Pod and scheduler names, and the sources of Events.
     """
-    redacted_pods = state.bound_pods() if is_redacted(state) else ()
     nodes = map(state.nodes.facts, state.nodes.names())
     return frozenset().union(
         (key for node in nodes for key in (*node.labels, *(each.key for each in node.taints))),
         (word for pod in state.bound_pods() for word in (pod.name, pod.spec.scheduler)),
-        (key for pod in redacted_pods for key, _ in pod.labels if key.startswith("(")),
         (each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT)),
     )

@@ -17,10 +17,9 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
-STATUS_NAMESPACE: Final = "kube-system"
+DEFAULT_STATUS_NAMESPACE: Final = "kube-system"
 STATUS_NAME: Final = "cluster-autoscaler-status"
-STATUS_KEY: Final = f"{STATUS_NAMESPACE}/{STATUS_NAME}"
-STATUS_SUBJECT: Final = f"ConfigMap/{STATUS_KEY}"
+_DEFAULT_KEY: Final = f"{DEFAULT_STATUS_NAMESPACE}/{STATUS_NAME}"
 MAX_SILENCE_US: Final = 15 * 60 * SECOND
 """The age at which a status is stale. By default, the autoscaler writes it every ten seconds."""
 _LEFT_OVER_US: Final = 7 * 24 * 3600 * SECOND
@@ -74,13 +73,22 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_
 class AutoscalerStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """What the autoscaler reports. `silent_since` is the time of its last write, if that is too long ago.
 
-    Empty `groups` are unknown: the status is stale, initializing, or in another format.
+    Without `health`, empty `groups` are unknown: the status is stale, initializing, or in another format.
     """
 
     groups: tuple[NodeGroup, ...] = ()
     health: str = ""
     silent_since: str = ""
     is_left_over: bool = False
+
+    @property
+    def has_no_groups(self) -> bool:
+        return bool(self.health) and not self.groups
+
+    @property
+    def is_halted(self) -> bool:
+        """Whether so many nodes are unready that each loop ends early. Source: RunOnce, IsClusterHealthy."""
+        return self.health == "Unhealthy"
 
     @property
     def silent_since_us(self) -> int | None:
@@ -92,11 +100,22 @@ class AutoscalerStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
 
 def autoscaler_status(state: State) -> AutoscalerStatus | None:
     """Return the status of Cluster Autoscaler; None if it does not exist, was not read, or is left over."""
-    manifest = find_manifest(state, AUTOSCALER_STATUS, STATUS_KEY)
+    manifest = find_manifest(state, AUTOSCALER_STATUS, status_key(state))
     if manifest is None:
         return None
     status = _status_in(manifest)
     return None if status.is_left_over else status
+
+
+def status_key(state: State) -> str:
+    """Return the key of the status. Another namespace than the default is in a log only by a setting."""
+    keys = state.read_objects.get(AUTOSCALER_STATUS.name, ())
+    return min((key for key in keys if key != _DEFAULT_KEY), default=_DEFAULT_KEY)
+
+
+def is_status_subject(subject: str) -> bool:
+    """Whether `Kind/namespace/name` is a ConfigMap with the name of the status, in any namespace."""
+    return subject.startswith("ConfigMap/") and subject.endswith(f"/{STATUS_NAME}")
 
 
 def status_without_messages(manifest: dict[str, Any]) -> Any:
@@ -131,7 +150,7 @@ def _parse_status(text: str, at: int) -> AutoscalerStatus:
                 return AutoscalerStatus(
                     silent_since=rfc3339(written), is_left_over=at - written > _LEFT_OVER_US
                 )
-        (document,) = read_documents(text, STATUS_KEY)
+        (document,) = read_documents(text, STATUS_NAME)
         groups = sorted(map(_parse_group, document.value.get("nodeGroups") or ()), key=lambda each: each.name)
     except (BadRequest, TypeError, ValueError, msgspec.ValidationError):
         return AutoscalerStatus()  # such as the plain text of old versions, which still shows an autoscaler

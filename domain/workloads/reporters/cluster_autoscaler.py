@@ -39,6 +39,8 @@ class ScaleUpObstacle(NamedTuple):
     provider_error: str = ""
     is_certain: bool = True
     """False if nodes may still come, in a way that ganger does not read."""
+    allows_manual_nodes: bool = False
+    """True if the suitable nodes may be outside all node groups, so that more can be added by hand."""
 
 
 class ScaleUpAnswer(NamedTuple):
@@ -68,6 +70,7 @@ _GROWS: Final = re.compile(r"\{(\S+) (\d{1,9})->(\d{1,9}) \(max: \d+\)\}")
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
 _TAINT: Final = re.compile(r"taint \{([^:}]*)")
 _CONSUMES: Final = re.compile(r"because it's consuming ProvisioningRequest [^/\s]+/([\w.-]*\w)")
+_BARE_REFUSAL: Final = re.compile(r"(?:pod didn't trigger scale-up(?: \(it wouldn't fit[^)]*\))?)?\W*")
 _CLOUD: Final = "check the quota and the capacity of the cloud, or add another node group"
 
 AT_MAXIMUM: Final = ScaleUpObstacle(
@@ -95,6 +98,21 @@ WRONG_LABELS: Final = ScaleUpObstacle(
 )
 VOLUMES_OUT_OF_REACH: Final = ScaleUpObstacle(
     "a new node could not have the volumes", "add a node group in the zone of the volumes", Distance.SELECTOR
+)
+HALTED: Final = ScaleUpObstacle(
+    "its status calls the cluster unhealthy, and it adds no node while too many nodes are not ready",
+    "repair or remove the nodes that are not ready",
+    Distance.NOT_READY,
+)
+FIXED_POOL: Final = ScaleUpObstacle(
+    "it does not manage the nodes that suit the Pods",
+    "let the autoscaler manage the pool of the suitable nodes",
+    allows_manual_nodes=True,
+)
+NO_GROUPS: Final = ScaleUpObstacle(
+    "its status shows no node groups",
+    "give the autoscaler a node group that suits the Pods",
+    allows_manual_nodes=True,
 )
 _OBSTACLES: Final = {
     "max node group size reached": AT_MAXIMUM,
@@ -155,6 +173,11 @@ def count_refusal_reasons(message: str) -> Counter[ScaleUpObstacle]:
         short = _INSUFFICIENT.search(text)
         reasons[size_obstacle(short[1]) if short else next(known, unknown)] += int(count)
     return reasons
+
+
+def has_reason(refusal: str) -> bool:
+    """Whether a refusal has more than its fixed first words. Without node groups, it ends there."""
+    return _BARE_REFUSAL.fullmatch(refusal) is None
 
 
 def unknown_reason_obstacle(autoscaler: str) -> ScaleUpObstacle:

@@ -16,7 +16,6 @@ from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.read_kinds.autoscaler_status import (
     AUTOSCALER_STATUS,
     STATUS_NAME,
-    STATUS_NAMESPACE,
 )
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
@@ -76,9 +75,6 @@ class Collection(NamedTuple):
         unwanted = (*_ROUTINE_REASONS, "Started") if watch else _ROUTINE_REASONS
         is_event = self.kind.resource == EVENT.resource
         return {"fieldSelector": ",".join(f"reason!={each}" for each in unwanted)} if is_event else {}
-
-
-AUTOSCALER_STATUSES: Final = Collection(AUTOSCALER_STATUS.kind, STATUS_NAMESPACE)
 
 
 class Page(NamedTuple):

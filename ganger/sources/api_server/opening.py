@@ -28,6 +28,7 @@ from ganger.domain.workloads.needed_kinds import (
     needed_kinds,
     optional_resources,
 )
+from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
 from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds, scope_of_rights
@@ -51,7 +52,6 @@ from ganger.sources.api_server.kubeconfig import (
     load_context,
 )
 from ganger.sources.api_server.lists import (
-    AUTOSCALER_STATUSES,
     Collection,
     Page,
     fetch_page,
@@ -162,7 +162,7 @@ def open_live_cluster_source(
                 client, moments, [kind for kind in others if kind not in meant], tally
             )
         moments = yield_then_fetch_policy_leases(client, moments, tally)
-        if any(kind.resource == AUTOSCALER_STATUSES.kind.resource for kind in served):
+        if any(kind.resource == AUTOSCALER_STATUS.kind.resource for kind in served):
             moments = _yield_then_fetch_autoscaler_status(client, moments, tally)
         listed = [
             KindListed(kind=name, namespace=place or "")
@@ -290,13 +290,14 @@ def _yield_then_fetch_autoscaler_status(
     for moment in moments:
         at = moment.at
         yield moment
+    statuses = Collection(AUTOSCALER_STATUS.kind, tally.status_namespace)
     try:
-        page = fetch_page(client, AUTOSCALER_STATUSES)
+        page = fetch_page(client, statuses)
     except RequestRefused as error:
         if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
             tally.notes.append(f"the status of Cluster Autoscaler could not be read: {error}")
         return
-    for listed in list_all_objects(client, AUTOSCALER_STATUSES, page):
+    for listed in list_all_objects(client, statuses, page):
         if tally.count_and_check_needed("", listed.seen.kind, listed.name):
             yield TimedObservation(max(at, listed.at), listed.seen, f"configmaps {listed.name}")
 
@@ -309,7 +310,7 @@ def _list_all_as_observations(
         kind = collection.kind
         for listed in list_all_objects(client, collection, first):
             at = max(at, listed.at)
-            tally.count_and_check_needed(kind.group, kind.name, listed.name, is_job=True)
+            tally.count_and_check_needed(kind.group, kind.name, listed.name, is_chosen=True)
             yield TimedObservation(at, listed.seen, f"{kind.resource} {listed.name}")
 
 

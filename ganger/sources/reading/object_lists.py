@@ -15,6 +15,7 @@ from ganger.domain.observing.observer import Observation
 from ganger.domain.state.labelled_manifests import groups_implied_by_pods
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
+from ganger.domain.workloads.read_kinds.autoscaler_status import is_status_subject
 from ganger.domain.workloads.undeclared_kinds import (
     ObjectName,
     matches_kind_word,
@@ -52,9 +53,9 @@ def object_list_source(
     undeclared: list[tuple[ObjectName, ListedObject]] = []
 
     def add_if_needed_kind(
-        listed: ListedObject, api_group: str, kind: str, key: str, *, is_job: bool = False
+        listed: ListedObject, api_group: str, kind: str, key: str, *, is_chosen: bool = False
     ) -> None:
-        if tally.count_and_check_needed(api_group, kind, key, is_job=is_job):
+        if tally.count_and_check_needed(api_group, kind, key, is_chosen=is_chosen):
             seen = Observation("ADDED", api_group, kind, listed.text)
             observations.append((seen, listed.place, key, _resource_version_number(listed.heading)))
         else:
@@ -86,7 +87,9 @@ def object_list_source(
         if undeclared_job_kind(api_group, kind) and not key.startswith("/"):
             undeclared.append((ObjectName(api_group, kind, *key.split("/", 1)), listed))
         else:
-            add_if_needed_kind(listed, api_group, kind, key)
+            # Only ganger gives this ConfigMap a `status`. So a dump is read without the setting that made it.
+            is_dumped_status = is_status_subject(f"{kind}/{key}") and "status" in listed.heading
+            add_if_needed_kind(listed, api_group, kind, key, is_chosen=is_dumped_status)
     dumps = [each for file in saved.files for each in read_dump_metadata(file)]
     asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
     if undeclared:
@@ -102,7 +105,7 @@ def object_list_source(
         parts = select_job_parts(texts, read, asked_kind, jobs)
         for each, listed in undeclared:
             add_if_needed_kind(
-                listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts
+                listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_chosen=each in parts
             )
     at = newest_time([*times, *(each.time for each in dumps)])
     asked_for += (one for file in saved.files for one in kinds_listed_as_empty(file))

@@ -15,10 +15,12 @@ from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.needed_kinds import is_needed_kind
+from ganger.domain.workloads.read_kinds.autoscaler_status import is_status_subject
 from ganger.domain.workloads.user_job_kinds import (
     is_job_kind_manifest,
     parse_job_kinds,
 )
+from ganger.sources.autoscaler_namespace import NAMESPACE_VARIABLE, autoscaler_namespace
 from ganger.sources.reading.listed_objects import ListedObject
 
 _PROGRESS_EVERY: Final = 1000
@@ -42,11 +44,20 @@ class ReadTally:
     notes: list[str] = field(default_factory=list)
     on_count: Callable[[int], None] = lambda _: None
     declarations: Sequence[JobKind] = ()
+    status_namespace: str = field(default_factory=autoscaler_namespace)
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
-    def count_and_check_needed(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
-        """Count an object as read or skipped; return True if ganger needs its kind, or `is_job` is set."""
-        wanted = is_job or is_needed_kind(api_group, kind, name) or self.is_kind_declared(api_group, kind)
+    def count_and_check_needed(
+        self, api_group: str, kind: str, name: str, *, is_chosen: bool = False
+    ) -> bool:
+        """Count an object as read or skipped; return True if ganger needs it, or `is_chosen` is set."""
+        wanted = is_chosen or is_needed_kind(api_group, kind) or self.is_kind_declared(api_group, kind)
+        if not wanted and not api_group and is_status_subject(f"{kind}/{name}"):
+            namespace = name.partition("/")[0]
+            wanted = namespace == self.status_namespace
+            if namespace and not wanted and (kind, name) not in self._seen:
+                advice = f"if Cluster Autoscaler writes it, set {NAMESPACE_VARIABLE}={namespace}"
+                self.notes.append(f"ConfigMap {name} was skipped; {advice}")
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
             (self.read if wanted else self.skipped)[kind] += 1

@@ -23,8 +23,8 @@ from ganger.domain.workloads.needed_kinds import BUILT_IN
 from ganger.domain.workloads.read_kinds.autoscaler_status import (
     AUTOSCALER_STATUS,
     STATUS_NAME,
-    STATUS_NAMESPACE,
 )
+from ganger.sources.autoscaler_namespace import autoscaler_namespace
 from ganger.sources.saved.containers import (
     TAR_BLOCK_BYTES,
     Member,
@@ -382,7 +382,7 @@ def type_meta_from_path(path: str) -> dict[str, Any]:
     """Infer `apiVersion` and `kind` from a path in a support bundle, whose objects may lack them."""
     found = _RESOURCE.search(path)
     kind = None if found is None else _BY_FILE.get(_SHORT.get(found[1], found[1].replace("-", "")))
-    if path.endswith(f"cluster-resources/configmaps/{STATUS_NAMESPACE}.json"):
+    if path.endswith(f"cluster-resources/configmaps/{autoscaler_namespace()}.json"):
         kind = AUTOSCALER_STATUS.kind
     return {} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
 

@@ -142,7 +142,10 @@ class _RemedyTests:
             findings = without_needless_parts(self._case, findings, known, verify)
         is_at_zero = not self._case.state.node_records and autoscaler_of(self._case.state)
         lacks_nodes = _was_no_node_read(self._case)
-        has_autoscaler_answer = any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings)
+        has_autoscaler_answer = any(
+            each.code in _OF_AUTOSCALER and not (each.not_judged or each.allows_manual_nodes)
+            for each in findings
+        )
         if is_at_zero or lacks_nodes or has_autoscaler_answer:
             findings = list(map(_without_added_nodes, findings))
         blame = Blame()

@@ -24,9 +24,9 @@ def with_refusal(objects, reasons):
     return objects
 
 
-def status(*groups):
+def status(*groups, health=""):
     metadata = {"name": "cluster-autoscaler-status", "namespace": "kube-system", "uid": "status"}
-    text = json.dumps({"nodeGroups": groups})
+    text = json.dumps({"clusterWide": {"health": {"status": health}}, "nodeGroups": groups})
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"status": text}}
 
 

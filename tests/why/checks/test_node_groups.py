@@ -7,6 +7,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import render_finding
+from ganger.testing.manifests import pod
 from ganger.why.checks.runner import findings_of
 from support.commands.cli_world import Ganger
 from support.objects.node_groups import CASES, group, objects_of, status, with_refusal
@@ -267,3 +268,55 @@ def test_redacted_log_keeps_the_outlook_of_each_job(tmp_path, capsys, monkeypatc
     ganger(*store, "log", "import", str(saved))
     ganger(*store, "log", "export", "--redact", str(redacted))
     assert outlooks(redacted) == outlooks(saved) != []
+
+
+SYSTEM = group("system", 1, 1, 3)
+NO_GPU = "1 Insufficient nvidia.com/gpu"
+
+
+def three_of_four(reasons, *added):
+    """Return a job that lacks one GPU node. If `reasons` is None, the autoscaler has not answered."""
+    if reasons is None:
+        return [*objects_of("three-of-four", "Event"), *added]
+    return [*with_refusal(objects_of("three-of-four", "TriggeredScaleUp"), reasons), *added]
+
+
+@pytest.mark.slow(one_in=4, ci_one_in=2)
+@pytest.mark.parametrize(
+    ("reasons", "added", "cause"),
+    [
+        pytest.param(NO_GPU, [status(SYSTEM)], "does not manage", id="fixed pool"),
+        pytest.param(None, [status(SYSTEM)], "does not manage", id="no Event"),
+        pytest.param("", [status(health="Healthy")], "no node groups", id="no groups"),
+        pytest.param(None, [status(health="Healthy")], "no node groups", id="no groups and no Event"),
+        pytest.param("", [], "gives no reason", id="no reason and no status"),
+        pytest.param(NO_GPU, [], "too little nvidia.com/gpu", id="no status"),
+        pytest.param(
+            f"1 {BACKOFF}", [status(SYSTEM, group("spot", 0, 0, 4, "Backoff"))], "spot", id="other group"
+        ),
+    ],
+)
+def test_nodes_outside_all_groups_can_be_added_by_hand(why, reasons, added, cause):
+    answer = why(three_of_four(reasons, *added))
+    assert cause in answer
+    assert "node like" in answer
+    assert "gives its reason" not in answer
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize(("reasons", "maximum"), [(None, 8), (f"1 {FULL}", 3), (NO_GPU, 8)])
+def test_unhealthy_cluster_gets_no_nodes(why, reasons, maximum):
+    answer = why(three_of_four(reasons, status(SYSTEM, group("gpu", 3, 3, maximum), health="Unhealthy")))
+    assert "repair or remove the nodes that are not ready" in answer
+    assert ("raise the maximum" in answer) == (maximum == 3)
+    assert "may add" not in answer
+
+
+@pytest.mark.slow
+def test_log_command_names_no_pod_of_a_user(why):
+    objects = three_of_four("")
+    host = next(each["metadata"]["name"] for each in objects if each["kind"] == "Node")
+    notebook = pod("cluster-autoscaler-notes", node=host, namespace="a") | {"status": {"phase": "Running"}}
+    answer = why([*objects, notebook])
+    assert "log" in answer
+    assert "notes" not in answer

@@ -411,6 +411,11 @@ AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits 
             "gives its reason in its message",
         ),
         (
+            [event("FailedScheduling", "Failed to schedule pod, ", "karpenter")],
+            "noScaleUp",
+            "gives no reason",
+        ),
+        (
             [event("FailedScheduling", AT_LIMITS, "karpenter", count=5)],
             "noScaleUp",
             "NodePool is at its limits",

@@ -14,7 +14,7 @@ ASKS, WITHHELD = "Unschedulable", "UnschedulableWithoutScaleUp"
 
 def objects(*, setting=None, reason=WITHHELD, key=ZONE, add_on="cluster-autoscaler"):
     yield node("n", gpu=8, labels={key: "a"})
-    yield pod(add_on, node="n")
+    yield pod(add_on, node="n", labels={"app": add_on})
     refusal = {"type": "PodScheduled", "status": "False", "reason": reason, "message": "1 Insufficient gpu"}
     for index in range(2):
         member = pod(f"train-{index}", gpu=8, labels=gang_labels("train", 2), schedulerName="ganger")

@@ -40,6 +40,8 @@ def current_answer(case: Case, shape: PodShape, answer: ScaleUpAnswer) -> ScaleU
     groups = node_groups_for(case.state, shape)
     if answer.coming:
         return _current_scale_up(case, groups, answer)
+    if (status := autoscaler_status(case.state)) and status.is_halted:
+        return None  # it has not looked at the Pod since the halt
     if answer.said.reason == FAILURE:
         return _later_growth(groups, answer) or answer
     if answer.said.reason != REFUSAL:

@@ -4,6 +4,7 @@ A remedy has "read the log" only with a command for that.
 """
 
 import re
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.commands import kubectl
@@ -40,6 +41,8 @@ class ClusterComponent(NamedTuple):
     name: str
     pods: OperatorSignature = OperatorSignature("(?!)")
     usual_logs: str = ""
+    is_own_pod: Callable[[Pod], bool] | None = None
+    """A further test of its Pods, if their names are not enough."""
 
 
 def _control_plane_component(name: str) -> ClusterComponent:
@@ -149,7 +152,7 @@ def _program_log_remedy(case: Case, program: ClusterComponent, with_log: str, wi
 
 
 def _find_program_pod(case: Case, program: ClusterComponent) -> Ref | None:
-    if operator := find_operator_pod(case, program.pods):
+    if program.is_own_pod is None and (operator := find_operator_pod(case, program.pods)):
         return operator
     pods = (pod for pod in _scheduler_and_autoscaler_pods(case.state) if _is_pod_of(program, pod))
     found = min(pods, key=lambda pod: (pod.phase != "Running", pod.key), default=None)
@@ -159,7 +162,7 @@ def _find_program_pod(case: Case, program: ClusterComponent) -> Ref | None:
 def _is_pod_of(program: ClusterComponent, pod: Pod) -> bool:
     """Go by the Pod's name, or by its namespace if it is only called `scheduler`, as in KAI 0.9."""
     if program.pods.matches_name(pod.name):
-        return True
+        return program.is_own_pod is None or program.is_own_pod(pod)
     return pod.name.startswith("scheduler-") and program.pods.matches_name(pod.namespace)
 
 

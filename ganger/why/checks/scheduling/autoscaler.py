@@ -17,6 +17,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.autoscaler_signs import is_autoscaler_pod
 from ganger.domain.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
@@ -30,20 +31,23 @@ from ganger.domain.workloads.controllers.scale_up import (
     predict_autoscaler_help,
 )
 from ganger.domain.workloads.jobs.operators import OperatorSignature
-from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT, autoscaler_status
+from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status, status_key
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.domain.workloads.reporters.cluster_autoscaler import (
     CLUSTER_AUTOSCALER,
+    HALTED,
     PRIORITY_CUTOFF,
     REFUSAL,
     Distance,
     ScaleUpAnswer,
     ScaleUpObstacle,
+    has_reason,
     unknown_reason_obstacle,
 )
 from ganger.domain.workloads.reporters.karpenter import KARPENTER, NODE_CLAIM_EVENT_NAMESPACE
 from ganger.why.case.case import Case
+from ganger.why.case.message_causes import names_cause
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_count, untested_remedy
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
@@ -208,7 +212,10 @@ def _findings_if_nodes_may_come(
 
 def _findings_if_no_node_comes(case: Case, lack: _LackOfNodes, refusal: Finding) -> list[Finding]:
     """Return the autoscaler's refusal, and then the lack on today's nodes if these could serve the job."""
-    cures = tuple(replace(each, is_exact_repair=lack.is_only_obstacle) for each in refusal.remedies)
+    cures = tuple(
+        replace(each, is_exact_repair=lack.is_only_obstacle and each.kind == Fix.SCALE_UP)
+        for each in refusal.remedies
+    )
     resources = (*lack.absent_resources, *(each.resource for each in lack.causes))
     refusal = replace(refusal, remedies=cures, resource=next(filter(None, resources), None))
     if case.state.node_records and not lack.absent_resources and refusal.is_blocking:
@@ -303,6 +310,7 @@ def _prediction(
     if who == CLUSTER_AUTOSCALER and outlook.may_come:
         in_status = [_obstacle_in_status(case, each) for each in wishes]
         obstacle = _priority_obstacle(pods) or obstacle or (in_status[0] if all(in_status) else None)
+        obstacle = _with_halt(case, obstacle)
     if obstacle is not None:
         # A pool with a taint or other labels may be meant for other jobs than those on today's nodes.
         is_meant = obstacle.distance in (Distance.LIMIT, Distance.NOT_READY, Distance.OTHER)
@@ -340,6 +348,21 @@ def _is_due_to_taints(lack: Finding) -> bool:
         row = lack.shortage.rows[0]
         return not row.usable and any(nodes.verb == "has" for nodes in row.closed)
     return lack.code == Code.SCHEDULING_TAINTS
+
+
+def _with_halt(case: Case, obstacle: ScaleUpObstacle | None) -> ScaleUpObstacle | None:
+    """Put the halt of Cluster Autoscaler before the obstacle that would remain after it."""
+    status = autoscaler_status(case.state)
+    if status is None or not status.is_halted:
+        return obstacle
+    if obstacle is None:
+        return HALTED
+    return obstacle._replace(
+        why=f"{HALTED.why}; also, {obstacle.why}",
+        remedy=f"{HALTED.remedy}; and {obstacle.remedy}",
+        other_remedies=tuple(f"{HALTED.remedy}; and {each}" for each in obstacle.other_remedies),
+        distance=HALTED.distance,
+    )
 
 
 def _priority_obstacle(pods: Sequence[Pod]) -> ScaleUpObstacle | None:
@@ -412,10 +435,11 @@ def _obstacle_in(
 def _no_scale_up_finding(
     case: Case, count: int, who: str, obstacle: ScaleUpObstacle | None, said: Quoted | None
 ) -> Finding:
+    is_unexplained = obstacle is None and not (said and has_reason(said.message) and names_cause(case, said))
     obstacle = obstacle or unknown_reason_obstacle(who)
     clause: Phrase = (f"{who} {'adds no node' if said else 'cannot help'}: {obstacle.why}",)
     if obstacle.provider_error:
-        clause += (_private_error(who, obstacle),)
+        clause += (_private_error(case, who, obstacle),)
     commands = (obstacle.command,) if obstacle.command else ()
     found = Finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
@@ -428,13 +452,21 @@ def _no_scale_up_finding(
             Remedy(kind=Fix.SCALE_UP, phrase=(obstacle.remedy,), commands=commands),
             *(Remedy(kind=Fix.SCALE_UP, phrase=(each,)) for each in obstacle.other_remedies),
         ),
+        allows_manual_nodes=obstacle.allows_manual_nodes,
     )
+    if is_unexplained:
+        return replace(
+            found,
+            clauses=((f"{who} adds no node, and its message gives no reason",),),
+            remedies=(read_program_log_remedy(case, _component(who)),),
+            allows_manual_nodes=True,
+        )
     if obstacle.is_certain:
         return found
     return replace(found, summary=("it needs new nodes",), clauses=((obstacle.why,),), is_unmodelled=True)
 
 
-def _private_error(who: str, obstacle: ScaleUpObstacle) -> Private:
+def _private_error(case: Case, who: str, obstacle: ScaleUpObstacle) -> Private:
     """Quote a provider's error for the readers who may see where it was written."""
     error = obstacle.provider_error
     if who == KARPENTER:
@@ -442,7 +474,8 @@ def _private_error(who: str, obstacle: ScaleUpObstacle) -> Private:
             Ref.parse(f"Namespace/{NODE_CLAIM_EVENT_NAMESPACE}"), f"; its Event says {error!r}", ""
         )
     group = first_few(obstacle.pools)
-    return Private(Ref.parse(STATUS_SUBJECT), f"; the status of node group {group} says {error!r}", "")
+    status = Ref.parse(f"ConfigMap/{status_key(case.state)}")
+    return Private(status, f"; the status of node group {group} says {error!r}", "")
 
 
 def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Finding:
@@ -477,4 +510,6 @@ def _describe_coming_nodes(coming: Sequence[ScaleUpAnswer]) -> str:
 
 
 def _component(who: str) -> ClusterComponent:
-    return ClusterComponent(who, OperatorSignature(who.lower().replace(" ", "-")))
+    return ClusterComponent(
+        who, OperatorSignature(who.lower().replace(" ", "-")), is_own_pod=is_autoscaler_pod
+    )
