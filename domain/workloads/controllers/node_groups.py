@@ -137,7 +137,9 @@ class NodeGroups:
                 return of_groups  # the skipped group may be that of the suitable nodes
             return of_groups._replace(allows_manual_nodes=True)
         if of_groups is not None:
-            is_near_miss = of_groups.distance is Distance.TAINT or of_groups == VOLUMES_OUT_OF_REACH
+            is_near_miss = (
+                of_groups.distance is Distance.TAINT or of_groups.remedy == VOLUMES_OUT_OF_REACH.remedy
+            )
             if self.candidates or is_near_miss:
                 return of_groups._replace(why=f"{of_groups.why}; {FIXED_POOL.why}", allows_manual_nodes=True)
         return FIXED_POOL

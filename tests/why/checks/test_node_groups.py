@@ -320,3 +320,19 @@ def test_log_command_names_no_pod_of_a_user(why):
     answer = why([*objects, notebook])
     assert "log" in answer
     assert "notes" not in answer
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("labels", [{}, {"karpenter.sh/nodepool": "gpu"}], ids=["fixed", "in a NodePool"])
+def test_nodes_outside_all_node_pools_can_be_added_by_hand(why, labels):
+    objects = three_of_four("")
+    for each in objects:
+        if each["kind"] == "Node":
+            each["metadata"]["labels"] |= labels
+        if each.get("reason") == "NotTriggerScaleUp":
+            each["reason"] = "FailedScheduling"
+            each["message"] = "Failed to schedule pod, incompatible requirements"
+            each |= {"source": {"component": "karpenter"}, "reportingComponent": "karpenter"}
+    answer = why(objects)
+    assert "Karpenter adds no node" in answer
+    assert ("node like" in answer) == (not labels)

@@ -20,7 +20,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.autoscaler_signs import is_autoscaler_pod
 from ganger.domain.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
 from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.controllers.node_pools import read_node_pools
+from ganger.domain.workloads.controllers.node_pools import POOL_LABEL, read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
     SCALE_UP_TIMEOUT_US,
     SINGLE_ZONE_REMEDY,
@@ -107,6 +107,8 @@ class AutoscalerReportCheck(Check):
             found = replace(
                 found, summary=("its gang needs ", case.job_of(pod), ", which cannot get a new node")
             )
+        if answer.autoscaler == KARPENTER and _are_suitable_nodes_outside_pools(case, pod):
+            found = replace(found, allows_manual_nodes=True)
         more = [(_describe_coming_nodes(coming),)] if coming else []
         if answer.autoscaler == KARPENTER and not case.has_read_kind(NODE_POOL):
             more.append((f"its NodePools were not read: {unread_kinds_hint(case.state, [NODE_POOL.kind])}",))
@@ -413,6 +415,13 @@ def _suits_only_static_nodes(case: Case, pod: Pod) -> bool:
     pools = read_node_pools(case.state)
     is_of_no_pool = bool(pools) and all(each.doubt_about_devices(pod.spec.shape) for each in pools or ())
     return is_of_no_pool and FreeRoom(case.state, is_empty=True).count_fitting_pods([pod]) > 0
+
+
+def _are_suitable_nodes_outside_pools(case: Case, pod: Pod) -> bool:
+    from ganger.domain.workloads.controllers.node_groups import node_groups_for
+
+    nodes = node_groups_for(case.state, shape_with_disks(case.state, pod)).suitable_nodes
+    return bool(nodes) and not any(POOL_LABEL in node.labels for node in nodes)
 
 
 def _obstacle_in(
