@@ -18,12 +18,13 @@ from ganger.domain.admission.api_types.structs import Struct, decode, unknown_fi
 from ganger.domain.admission.check_stored import validate_follower_pods_field
 from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.faults import invalid_object_error
-from ganger.domain.admission.rules_by_kind import RULES
+from ganger.domain.admission.rules_by_kind import RULES, rules_in_version
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube import kinds
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import POD, Kind, kind_of
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.state.objects import TERMINAL_PHASES, PriorityClassFacts
 from ganger.domain.state.stored_manifests import RUN_SECONDS, is_valid_run_seconds
 
@@ -39,6 +40,9 @@ IGNORED_IN_POD_SPEC = {
 
 class AdmissionView(OtherObjects, Protocol):
     """Read access to the cluster for admission, including objects admitted earlier in the same batch."""
+
+    def kubernetes_version(self) -> ClusterVersion:
+        """The version whose rules apply."""
 
     def resource_version(self, kind: str, key: str) -> str | None:
         """The current resourceVersion of an object."""
@@ -120,7 +124,7 @@ def update_status(world: AdmissionView, manifest: Mapping[str, Any], *, namespac
     The status of a group stays unchanged, since ganger computes it itself.
     """
     kind, decoded, key, stored = _find_update_target(world, manifest, namespace)
-    rules = RULES[kind.name]
+    rules = rules_in_version(kind, world.kubernetes_version())
     old = rules.decode_stored_object(stored)
     _check_uid_and_version(world, kind, key, decoded.meta, old.meta)
     warnings = _field_warnings(kind, decoded, decoded.dump())
@@ -152,7 +156,7 @@ def _find_update_target(
 def _admit_decoded_create(
     world: AdmissionView, kind: Kind, decoded: Object, *, namespace: str | None, now: int, uid: str
 ) -> Admitted:
-    rules = RULES[kind.name]
+    rules = rules_in_version(kind, world.kubernetes_version())
     metadata = decoded.meta
     if not metadata.uid:
         metadata.uid = uid
@@ -195,7 +199,7 @@ def _admit_decoded_update(
     *,
     applied: bool,
 ) -> Admitted:
-    rules = RULES[kind.name]
+    rules = rules_in_version(kind, world.kubernetes_version())
     old = rules.decode_stored_object(stored)
     rules.set_defaults(old)  # an observed or a planned object can lack them
     _check_uid_and_version(world, kind, key, decoded.meta, old.meta)

@@ -92,8 +92,10 @@ def composite_faults(group: CompositePodGroup) -> list[FieldError]:
     return errors + _disruption_and_priority_faults(spec)
 
 
-def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
-    """All errors in an update of the PodGroup `old` to `group`: only `minCount` may change."""
+def group_update_faults(
+    group: PodGroup | CompositePodGroup, old: PodGroup | CompositePodGroup
+) -> list[FieldError]:
+    """All errors in an update of `old` to `group`, if only the minimum of a gang may change."""
     new, before = group.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(group.meta, old.meta)
     found += immutable_faults("spec", new, before, ("parent_composite_pod_group_name", "workload_ref"))
@@ -102,7 +104,7 @@ def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
 
 
 def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) -> list[FieldError]:
-    """Validate a CompositePodGroup update: its whole spec is immutable."""
+    """Validate a CompositePodGroup update before Kubernetes 1.38: its whole spec is immutable."""
     new, before = group.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(group.meta, old.meta)
     fields = ("parent_composite_pod_group_name", "workload_ref", "scheduling_policy")
@@ -202,6 +204,24 @@ def disruption_mode_faults(path: str, mode: DisruptionMode | None) -> list[Field
     modes = {"single": mode.single, "all": mode.all_}
     given = [name for name, value in modes.items() if value is not None]
     return faults.exactly_one_faults(path, given, tuple(modes))
+
+
+def basic_disruption_faults(
+    path: str, spec: PodGroupSpec | CompositePodGroupSpec | PodGroupTemplate | CompositePodGroupTemplate
+) -> list[FieldError]:
+    """Refuse the mode `all` with the policy `basic` (KEP-5710). The text is that of workloadbuilder."""
+    if not is_basic(spec.scheduling_policy) or not is_mode_all(spec.disruption_mode):
+        return []
+    text = "the disruptionMode `all` is not supported with the Basic scheduling policy"
+    return [faults.invalid(f"{path}.disruptionMode", "all", text)]
+
+
+def is_basic(policy: Policy | None) -> bool:
+    return policy is not None and policy.basic is not None
+
+
+def is_mode_all(mode: DisruptionMode | None) -> bool:
+    return mode is not None and mode.all_ is not None
 
 
 def priority_faults(

@@ -1,9 +1,11 @@
 """The rules of each kind for decoding, defaulting, admission, validation and updates."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Generic, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.domain.admission import budgets, groups, nodes, pods, priority, workloads
 from ganger.domain.admission import priority_classes as classes
@@ -27,6 +29,7 @@ from ganger.domain.admission.priority import Classes
 from ganger.domain.errors import FieldError
 from ganger.domain.kube import kinds
 from ganger.domain.kube.alpha_groups import alpha_version_of
+from ganger.domain.kube.version_rules import ClusterVersion
 
 M = TypeVar("M", bound=Object)
 _Group = PodGroup | CompositePodGroup
@@ -229,3 +232,39 @@ RULES: Mapping[str, KindRules[Any]] = {
         admit_among=device_claims.admin_access_faults,
     ),
 }
+
+_RULES_WITH_BETA_TREES: Mapping[str, KindRules[Any]] = {
+    **RULES,
+    kinds.POD_GROUP.name: replace(
+        RULES[kinds.POD_GROUP.name],
+        faults=lambda group: [
+            *groups.group_faults(group),
+            *groups.basic_disruption_faults("spec", group.ensured_spec),
+        ],
+    ),
+    kinds.COMPOSITE_POD_GROUP.name: replace(
+        RULES[kinds.COMPOSITE_POD_GROUP.name],
+        faults=lambda group: [
+            *groups.composite_faults(group),
+            *groups.basic_disruption_faults("spec", group.ensured_spec),
+        ],
+        update_faults=groups.group_update_faults,
+    ),
+    kinds.WORKLOAD.name: replace(
+        RULES[kinds.WORKLOAD.name],
+        faults=lambda workload: [
+            *workloads.workload_faults(workload),
+            *workloads.basic_template_faults("spec", workload.ensured_spec),
+        ],
+        update_faults=partial(workloads.workload_update_faults, is_elastic=True),
+    ),
+}
+"""Only new objects are refused, so those from before an upgrade can still be updated.
+
+Source: the announcement of workload-aware scheduling in Kubernetes 1.38; KEP-5710, KEP-6012."""
+
+
+def rules_in_version(kind: kinds.Kind, version: ClusterVersion) -> KindRules[Any]:
+    """Return the rules of `kind` in a version of Kubernetes. Versions differ only in their validation."""
+    rules = _RULES_WITH_BETA_TREES if version.has_beta_trees else RULES
+    return rules[kind.name]

@@ -16,9 +16,12 @@ from ganger.domain.admission.api_types.scheduling import (
 )
 from ganger.domain.admission.groups import (
     IMMUTABLE_AFTER_POLICY,
+    basic_disruption_faults,
     disruption_mode_faults,
     duplicate_name_faults,
     immutable_faults,
+    is_basic,
+    is_mode_all,
     policy_update_faults,
     priority_faults,
     required_dns_label_faults,
@@ -48,13 +51,30 @@ def workload_faults(workload: Workload) -> list[FieldError]:
     return found + _template_lists_faults("spec", spec)
 
 
-def workload_update_faults(workload: Workload, old: Workload) -> list[FieldError]:
-    """All errors in an update: the templates must stay the same, except for `minCount`."""
+def basic_template_faults(path: str, parent: Parent) -> Iterator[FieldError]:
+    """Yield an error for each basic template below `parent` that has the mode `all`, or a gang as parent."""
+    policy = parent.scheduling_policy if isinstance(parent, CompositePodGroupTemplate) else None
+    is_gang = policy is not None and policy.gang is not None
+    for field, children in _child_templates_by_field(parent):
+        for index, child in enumerate(children):
+            at = f"{path}.{field}[{index}]"
+            if is_gang and is_basic(child.scheduling_policy):
+                text = "must be `gang` when the schedulingPolicy of the parent template is `gang`"
+                yield faults.invalid(f"{at}.schedulingPolicy", "basic", text)
+            yield from basic_disruption_faults(at, child)
+            if isinstance(child, CompositePodGroupTemplate):
+                yield from basic_template_faults(at, child)
+
+
+def workload_update_faults(
+    workload: Workload, old: Workload, *, is_elastic: bool = False
+) -> list[FieldError]:
+    """All errors in an update: only `minCount` may change, and `minGroupCount` if `is_elastic`."""
     spec, before = workload.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(workload.meta, old.meta) + _cross_template_faults(spec)
     found += _exactly_one_list_faults(spec)
     found += immutable_faults("spec", spec, before, ("controller_ref",))
-    return found + _template_list_update_faults("spec", spec, before)
+    return found + _template_list_update_faults("spec", spec, before, is_elastic)
 
 
 def _cross_template_faults(spec: WorkloadSpec) -> list[FieldError]:
@@ -150,20 +170,15 @@ def _disruption_nesting_faults(spec: WorkloadSpec) -> list[FieldError]:
     """Check that the children of a template with disruption mode `all` have it, too (KEP-6012)."""
     errors: list[FieldError] = []
     for path, template in _walk_composite_templates("spec", spec):
-        if not _has_disruption_mode_all(template):
+        if not is_mode_all(template.disruption_mode):
             continue
         for field, children in _child_templates_by_field(template):
             for index, child in enumerate(children):
-                if not _has_disruption_mode_all(child):
+                if not is_mode_all(child.disruption_mode):
                     at = f"{path}.{field}[{index}].disruptionMode"
                     text = "must be `all` when the disruptionMode of the parent template is `all`"
                     errors.append(faults.invalid(at, "single", text))
     return errors
-
-
-def _has_disruption_mode_all(template: Template) -> bool:
-    mode = template.disruption_mode
-    return mode is not None and mode.all_ is not None
 
 
 def _exactly_one_list_faults(spec: WorkloadSpec) -> list[FieldError]:
@@ -225,7 +240,9 @@ def _template_faults(path: str, template: Template) -> list[FieldError]:
     return errors
 
 
-def _template_list_update_faults(path: str, parent: Parent, old: Parent) -> list[FieldError]:
+def _template_list_update_faults(
+    path: str, parent: Parent, old: Parent, is_elastic: bool
+) -> list[FieldError]:
     errors: list[FieldError] = []
     for (field, templates), (_, before) in zip(
         _child_templates_by_field(parent), _child_templates_by_field(old), strict=True
@@ -245,17 +262,23 @@ def _template_list_update_faults(path: str, parent: Parent, old: Parent) -> list
         if not moved:
             errors += duplicate_name_faults(at, templates)
             for index, template in enumerate(templates):
-                errors += _template_update_faults(f"{at}[{index}]", template, old_by_name[template.name])
+                errors += _template_update_faults(
+                    f"{at}[{index}]", template, old_by_name[template.name], is_elastic
+                )
     return errors
 
 
-def _template_update_faults(path: str, template: Template, old: Template) -> list[FieldError]:
-    if isinstance(template, PodGroupTemplate):
-        assert isinstance(old, PodGroupTemplate)
-        found = policy_update_faults(
+def _template_update_faults(
+    path: str, template: Template, old: Template, is_elastic: bool
+) -> list[FieldError]:
+    if is_elastic or isinstance(template, PodGroupTemplate):
+        errors = policy_update_faults(
             f"{path}.schedulingPolicy", template.scheduling_policy, old.scheduling_policy
         )
-        return found + immutable_faults(path, template, old, IMMUTABLE_AFTER_POLICY)
-    assert isinstance(old, CompositePodGroupTemplate)
-    found = immutable_faults(path, template, old, ("scheduling_policy", *IMMUTABLE_AFTER_POLICY))
-    return found + _template_list_update_faults(path, template, old)
+    else:
+        errors = immutable_faults(path, template, old, ("scheduling_policy",))
+    errors += immutable_faults(path, template, old, IMMUTABLE_AFTER_POLICY)
+    if isinstance(template, CompositePodGroupTemplate):
+        assert isinstance(old, CompositePodGroupTemplate)
+        errors += _template_list_update_faults(path, template, old, is_elastic)
+    return errors

@@ -37,6 +37,9 @@ _REASON_BY_FAULT: Final = {
     "levels": "the tree of groups is too deep",
     "groupPriority": "the groups differ in priority",
     "groupPreemptionPolicy": "the groups differ in preemptionPolicy",
+    "workload": "the groups name different Workloads",
+    "basicChild": "a gang has a basic child group",
+    "singleChild": "a group with the disruptionMode all has a child with single",
     "schedulerName": "the Pods differ in schedulerName",
     "priority": "a Pod and its group differ in priority",
     "preemptionPolicy": "a Pod and its group differ in preemptionPolicy",
@@ -44,7 +47,21 @@ _REASON_BY_FAULT: Final = {
     "severalDomains": "the scheduled Pods are in several topology domains",
 }
 
+_PATTERN_BY_FAULT: Final = {
+    "levels": r"hierarchy depth \d+ exceeds",
+    "groupPriority": "all pod groups in a hierarchy should have the same priority",
+    "groupPreemptionPolicy": "all pod groups in a hierarchy should have the same preemption policy",
+    "workload": "pod group workload does not match root workload",
+    "basicChild": "cannot have basic child",
+    "singleChild": "with All disruption mode cannot have child",
+    "schedulerName": r"all pods in a pod group hierarchy should have the same \.spec\.schedulerName",
+    "priority": "all pods in a pod group hierarchy should have the same priority",
+    "preemptionPolicy": "all pods in a pod group hierarchy should have the same preemption policy",
+}
+"""The errors of kube-scheduler 1.38, which name groups and Pods. Source: validatePodGroup."""
+
 _REASON_BY_PATTERN: Final = {
+    **{re.compile(pattern): _REASON_BY_FAULT[fault] for fault, pattern in _PATTERN_BY_FAULT.items()},
     re.compile("had (untolerated )?taint"): TaintToleration.reason,
     re.compile("cannot find enough sibling pods"): "cannot find enough sibling pods",
     re.compile("once resource is released"): "waiting for resources to be released",
@@ -52,7 +69,8 @@ _REASON_BY_PATTERN: Final = {
     re.compile(NO_PLACEMENTS): NO_PLACEMENTS,
     re.compile(NEEDED_MEMBER): NEEDED_MEMBER,
     re.compile(
-        rf"{UNSCHEDULABLE}|Count \(\d+\) cannot be satisfied|pod group is (not )?ready"
+        rf"{UNSCHEDULABLE}|(Count|minimum threshold) \(\d+\) cannot be satisfied|pod group is (not )?ready"
+        '|pod group "[^"]*" is unschedulable'
         "|can possibly be assigned to|rejection in (PostFilter|Unreserve)"
     ): GANG_REJECTED,
 }

@@ -68,10 +68,9 @@ POD_GROUP = Kind(
 COMPOSITE_POD_GROUP = Kind(
     name="CompositePodGroup",
     group=SCHEDULING,
-    versions=("v1alpha3",),
+    versions=("v1alpha3", "v1beta1"),
     plural="compositepodgroups",
     short=("cpg",),
-    converted=("v1beta1",),
 )
 WORKLOAD = Kind(
     name="Workload",

@@ -157,6 +157,23 @@ def tree_policy_mismatch_text(this: str, group: str, policy: str, root: str) -> 
     )
 
 
+def tree_workload_mismatch_text(this: str, group: str, workload: str, root: str) -> str:
+    return (
+        "pod group workload does not match root workload, "
+        f'got: "{this}" ("{group}") and "{workload}" ("{root}")'
+    )
+
+
+def basic_child_text(parent: str, child: str) -> str:
+    return f'gang parent "{parent}" cannot have basic child "{child}"'
+
+
+def single_child_text(parent: str, child: str) -> str:
+    return (
+        f'parent "{parent}" with All disruption mode cannot have child "{child}" with Single disruption mode'
+    )
+
+
 def binding_refused_text(pod: str, node: str, answer: str) -> str:
     """Return the message for a binding, or its dry run, that the API server rejected (ganger only)."""
     return f"binding of Pod {pod} to node {node} was refused: {answer}"

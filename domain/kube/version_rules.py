@@ -56,6 +56,11 @@ class ClusterVersion(NamedTuple):
         return 0 < self.minor < 38
 
     @property
+    def has_beta_trees(self) -> bool:
+        """Whether groups have the stricter rules, and the mutable `minGroupCount`, of KEP-6012 in beta."""
+        return self.minor_of_applied_rules >= 38
+
+    @property
     def description(self) -> str:
         """A text such as `rules of Kubernetes 1.36 (the API server is 1.36)`."""
         return (

@@ -227,6 +227,7 @@ class GroupAttempted(Fact, frozen=True, kw_only=True):
     fault: str | None = None
     """If the outcome is `error`, the rule that the tree breaks: `levels`, `groupPriority`,
     `groupPreemptionPolicy`, `schedulerName`, `priority`, `preemptionPolicy`, `noDomain` or `severalDomains`.
+    On Kubernetes 1.38, it can also be `workload`, `basicChild` or `singleChild`.
     It is `filter` if a filter failed, for example on a selector of devices."""
     groups: tuple[GroupFinding, ...] = ()
     """A finding for each group of the tree, parents first."""

@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.6.0"
-RULES = 7
+RULES = 8
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -26,6 +26,8 @@ RULES = 7
 6: on Kubernetes 1.38, preemption respects a PodDisruptionBudget with an empty selector.
    Under the policy `gpu`, the declaration of its kind says whether a job's Pods end.
 7: the members of a PodGroup are tried by priority first, under both policies.
+8: on Kubernetes 1.38, a tree is an error if it has a basic group below a gang, the disruption mode `single`
+   below `all`, or two Workloads.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
@@ -57,3 +59,9 @@ def has_earlier_rules(scheduler: str) -> bool:
     """Whether a logged ganger version used an older revision of the scheduling rules than this program."""
     rules = parse_rules_revision(scheduler)
     return rules is not None and rules < RULES
+
+
+def predates_logged_holds(scheduler: str) -> bool:
+    """Whether a logged ganger version held nodes without an event, as before revision 3."""
+    rules = parse_rules_revision(scheduler)
+    return rules is not None and rules < 3

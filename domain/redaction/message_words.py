@@ -53,6 +53,7 @@ MESSAGE_WORDS: Final = frozenset(
     within without worker workload workloads would wouldn x509 yet zone
     ConfigMap consuming follower leader cohort events inactive prioritization reclamation
     attempted avoided belongs comes counts earlier fail freed full later longer paused releasing stayed stuck
+    not-evaluated threshold
     """.split()
 )
 """Mostly those of schedulers, queues, the API server, controllers, the kubelet and autoscalers.

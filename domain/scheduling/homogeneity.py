@@ -27,6 +27,9 @@ class TreeRule(enum.Enum):
     LEVELS = "levels"
     GROUP_PRIORITY = "groupPriority"
     GROUP_PREEMPTION_POLICY = "groupPreemptionPolicy"
+    WORKLOAD = "workload"
+    BASIC_CHILD = "basicChild"
+    SINGLE_CHILD = "singleChild"
     SCHEDULER_NAME = "schedulerName"
     PRIORITY = "priority"
     PREEMPTION_POLICY = "preemptionPolicy"
@@ -40,6 +43,8 @@ class Fault(NamedTuple):
 
     rule: TreeRule
     text: str
+    child: Group | None = None
+    """The group that breaks the rule WORKLOAD, BASIC_CHILD or SINGLE_CHILD."""
 
 
 def find_tree_fault(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
@@ -59,23 +64,49 @@ def find_tree_fault(state: State, tree: Tree, members: Sequence[Pod]) -> Fault |
         return None
     if tree.levels > MAX_TREE_LEVELS:
         return Fault(TreeRule.LEVELS, texts.tree_too_deep_text(tree.levels, MAX_TREE_LEVELS))
-    return _find_group_mismatch(tree.group, tree) or _find_pod_mismatch(state, tree, members)
+    return _find_group_mismatch(state, tree.group, tree) or _find_pod_mismatch(state, tree, members)
 
 
-def _find_group_mismatch(root: Group, tree: Tree) -> Fault | None:
+def _find_group_mismatch(state: State, root: Group, tree: Tree) -> Fault | None:
     for child in tree.children:
-        group = child.group
-        if group.priority != root.priority:
-            return Fault(
-                TreeRule.GROUP_PRIORITY,
-                texts.tree_priority_mismatch_text(group.priority, group.key, root.priority, root.key),
-            )
-        if group.preemption_policy != root.preemption_policy:
-            policies = (group.preemption_policy, group.key, root.preemption_policy, root.key)
-            return Fault(TreeRule.GROUP_PREEMPTION_POLICY, texts.tree_policy_mismatch_text(*policies))
-        if (fault := _find_group_mismatch(root, child)) is not None:
+        fault = _find_child_fault(state, root, tree.group, child.group) or _find_group_mismatch(
+            state, root, child
+        )
+        if fault is not None:
             return fault
     return None
+
+
+def _find_child_fault(state: State, root: Group, parent: Group, group: Group) -> Fault | None:
+    """Return the first rule that `group` breaks, in the order of kube-scheduler's validatePodGroup."""
+    is_strict = state.kubernetes_version.has_beta_trees
+    if is_strict and names_other_workload(group, root):
+        workloads = (str(group.workload), group.key, str(root.workload), root.key)
+        return Fault(TreeRule.WORKLOAD, texts.tree_workload_mismatch_text(*workloads), group)
+    if group.priority != root.priority:
+        priorities = (group.priority, group.key, root.priority, root.key)
+        return Fault(TreeRule.GROUP_PRIORITY, texts.tree_priority_mismatch_text(*priorities))
+    if group.preemption_policy != root.preemption_policy:
+        policies = (group.preemption_policy, group.key, root.preemption_policy, root.key)
+        return Fault(TreeRule.GROUP_PREEMPTION_POLICY, texts.tree_policy_mismatch_text(*policies))
+    if is_strict and is_basic_below_gang(group, parent):
+        return Fault(TreeRule.BASIC_CHILD, texts.basic_child_text(parent.key, group.key), group)
+    if is_strict and is_single_below_all(group, parent):
+        return Fault(TreeRule.SINGLE_CHILD, texts.single_child_text(parent.key, group.key), group)
+    return None
+
+
+def names_other_workload(group: Group, above: Group) -> bool:
+    """Whether both Workloads are known and differ. A log that 0.5.0 has pruned begins without them."""
+    return None not in (group.workload, above.workload) and group.workload != above.workload
+
+
+def is_basic_below_gang(group: Group, above: Group) -> bool:
+    return above.policy == "gang" and group.policy == "basic"
+
+
+def is_single_below_all(group: Group, above: Group) -> bool:
+    return above.disrupted_whole and not group.disrupted_whole
 
 
 def _find_pod_mismatch(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:

@@ -378,6 +378,8 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     """The topology that its job or its PodGroup of KAI prefers."""
     task_minimums: tuple[tuple[str, int], ...] = ()
     """Volcano's `minTaskMember`: how many Pods of each task belong to the minimum."""
+    workload: str | None = None
+    """The name of its Workload. Only the groups in the trees of a real cluster have it (decision 74)."""
 
     def followers_of(self, pod: Pod) -> Followers | None:
         return next((each for each in self.followers if each.leader == pod.name), None)

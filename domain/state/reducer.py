@@ -618,7 +618,9 @@ def _apply_group_added(state: State, added: ev.Added, position: int, at: int) ->
         raise CorruptLog(f"{kind} {added.key} exists already")
     metadata = read_metadata(added.object)
     created = parse_time_or(metadata.creation_timestamp, at)
-    group = read_group(added.object, kind, arrival=position, created_us=created)
+    group = read_group(
+        added.object, kind, arrival=position, created_us=created, is_observed=state.observed is not None
+    )
     group.deletion = _parse_deletion(metadata, at)
     _put_group(state, group, position, at)
     _wake_on_group_priority_change(state, group, position)
@@ -630,7 +632,13 @@ def _apply_group_updated(state: State, updated: ev.Updated, position: int, at: i
     if group is None:
         raise CorruptLog(f"there is no {kind} {updated.key}")
     if updated.object is not UNSET:
-        new = read_group(updated.object, kind, arrival=group.arrival, created_us=group.created_us)
+        new = read_group(
+            updated.object,
+            kind,
+            arrival=group.arrival,
+            created_us=group.created_us,
+            is_observed=state.observed is not None,
+        )
         if new.uid != group.uid:
             raise CorruptLog(f"{kind} {updated.key} has uid {group.uid}, not {new.uid}")
         if (new.priority, new.disrupted_whole) != (group.priority, group.disrupted_whole):

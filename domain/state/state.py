@@ -24,6 +24,7 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
@@ -224,6 +225,11 @@ class State:
         """Update the time limits after an object in `read_objects` has come, changed or gone."""
         if self._time_limits is not None:
             self._time_limits.update_for_object(kind, key, before, self.read_objects[kind].get(key))
+
+    @property
+    def kubernetes_version(self) -> ClusterVersion:
+        """The version whose rules apply. A simulated cluster has the default."""
+        return ClusterVersion() if self.observed is None else self.observed.version
 
     def set_observed_cluster(self, observed: ClusterObserved) -> None:
         """Make this the State of an observed cluster, with the rules of its Kubernetes version."""

@@ -160,7 +160,9 @@ def read_node(raw: msgspec.Raw) -> NodeFacts:
     return node_facts(_decode_json(raw))
 
 
-def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created_us: int) -> Group:
+def read_group(
+    raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created_us: int, is_observed: bool = False
+) -> Group:
     """Parse a PodGroup or CompositePodGroup manifest. `arrival` is the log position of its creation."""
     metadata = read_metadata(raw)
     body = _decode_json(raw)
@@ -171,6 +173,7 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
     alpha = alpha_version_of(metadata.annotations) if kind == POD_GROUP else None
     foreign = SYSTEM_ANNOTATION in (metadata.annotations or ())
     minimum = 1 if gang is None else gang["minCount" if kind == POD_GROUP else "minGroupCount"]
+    is_in_tree = kind != POD_GROUP or "parentCompositePodGroupName" in spec
     return Group(
         key=metadata.key,
         kept_uid=pack_uid(metadata.uid),
@@ -193,7 +196,16 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         followers=tuple(map(_parse_followers, spec.get(FOLLOWERS, ()))),
         preference=_parse_preferred_topology(spec.get(PREFERRED_TOPOLOGY_FIELD)),
         task_minimums=tuple(_parse_task_minimums(spec.get(TASK_MINIMUMS))),
+        workload=_parse_workload_name(spec) if is_observed and is_in_tree else None,
     )
+
+
+def _parse_workload_name(spec: object) -> str | None:
+    match spec:
+        case {"workloadRef": {"workloadName": str(name)}}:
+            return name
+        case _:
+            return None
 
 
 def _parse_task_minimums(terms: object) -> Iterator[tuple[str, int]]:

@@ -42,6 +42,8 @@ _LARGEST_STEP: Final = 64_000
 
 _cached_message_reasons = lru_cache(maxsize=4096)(message_reasons)
 
+_ERROR_REASONS: Final = ("SchedulerError", "PodGroupError", "CompositePodGroupError")
+
 
 class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A rejection. `at` is in microseconds, and `events` has the positions of all its events.
@@ -314,7 +316,7 @@ def _to_rejection(refusals: Sequence[_Refusal], example: _Refusal) -> LoggedReje
         at=refusals[0].at,
         gang=example.gang,
         scheduler=example.verdict.scheduler,
-        outcome="error" if example.verdict.reason == "SchedulerError" else "unschedulable",
+        outcome="error" if example.verdict.reason in _ERROR_REASONS else "unschedulable",
         reasons=example.reasons,
         message=example.verdict.message,
         events=[refusal.position for refusal in refusals],

@@ -17,6 +17,10 @@ NOT_EXAMINED: Final = "not examined"
 
 _FIT_PATTERNS: Final = (
     re.compile(r"minCount \((?P<minimum>\d+)\) cannot be satisfied: (?P<fitted>\d+) scheduled"),
+    re.compile(
+        r"^(?!.*composite pod group)"  # an ancestor's numbers count groups
+        r".*minimum threshold \((?P<minimum>\d+)\) cannot be satisfied: (?P<fitted>\d+) scheduled"
+    ),
     re.compile(r"Resources were found for (?P<fitted>\d+) pods while (?P<minimum>\d+) are required"),
     re.compile(
         r"is not ready, (?P<members>\d+) Pending, (?P<minimum>\d+) minAvailable; Pending: "

@@ -15,6 +15,7 @@ from ganger.domain.admission.faults import forbidden_error
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_from_template
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.kube.profile import GANGER_SCHEDULER
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, gang_label_of
@@ -135,6 +136,9 @@ class Batch:
             key: manifest is not None for (each, key), manifest in self._changed.items() if each == kind
         }
         return [key for key in exists if exists[key]]
+
+    def kubernetes_version(self) -> ClusterVersion:
+        return self._state.kubernetes_version
 
     def resource_version(self, kind: str, key: str) -> str | None:
         """Return the log position of the object's last change; None if missing or changed in this batch."""

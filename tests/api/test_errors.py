@@ -51,8 +51,9 @@ def test_unknown_route_returns_404_and_wrong_method_405(
             "GET",
             "v1alpha1",
             (
-                "podgroups in v1beta1 and v1alpha3, compositepodgroups in v1alpha3, workloads in v1beta1 and "
-                "v1alpha3, priorityclasses in v1; `ganger apply -f FILE` converts objects of v1alpha1"
+                "podgroups in v1beta1 and v1alpha3, compositepodgroups in v1alpha3 and v1beta1, "
+                "workloads in v1beta1 and v1alpha3, priorityclasses in v1; "
+                "`ganger apply -f FILE` converts objects of v1alpha1"
             ),
         ),
     ],

@@ -27,11 +27,12 @@ from ganger.domain.state.stored_manifests import SpecCache
 FORMAT = 21
 """The version of the encoded form."""
 
-SNAPSHOT_FORMAT = FORMAT + 1
+SNAPSHOT_FORMAT = FORMAT + 2
 """The version of a store's snapshots; others are not used. Those up to 21 were folded without a check of the
-events' hashes. A higher FORMAT would rule them out too, but 0.5.0 could then not read a pruned log."""
+events' hashes, and those of 22 lack the Workloads of groups. A higher FORMAT would rule them out too, but
+0.5.0 could then not read a pruned log."""
 
-LAYOUT_DIGEST = "e3c4c264e01ce7a4"
+LAYOUT_DIGEST = "5980d57c21471906"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, FORMAT)
@@ -86,8 +87,15 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     failures: dict[str, int] = {}
 
 
+class _EncodedStateWithWorkloads(_EncodedState, kw_only=True):
+    """Adds a last element that 0.5.0 skips. It is written only if it is not empty (decision 74)."""
+
+    workloads: dict[str, str] = {}
+    """`Group.workload` by the group's subject."""
+
+
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(_EncodedState).decode
+_decode = msgspec.msgpack.Decoder(_EncodedStateWithWorkloads).decode
 
 
 def encode_state(state: State) -> bytes:
@@ -114,7 +122,7 @@ def copy_state(state: State) -> State:
 
 
 def _to_encoded_state(state: State) -> _EncodedState:
-    return _EncodedState(
+    image = _EncodedState(
         format=FORMAT,
         position=state.position,
         at=state.at,
@@ -141,6 +149,11 @@ def _to_encoded_state(state: State) -> _EncodedState:
         failures=dict(sorted(state.gpu.failures.items())),
         lost_replicas=dict(sorted(state.gpu.lost_replicas.items())),
     )
+    groups = (*state.composites.values(), *state.groups.values())
+    workloads = {group.subject: group.workload for group in groups if group.workload is not None}
+    if not workloads:
+        return image
+    return _EncodedStateWithWorkloads(**msgspec.structs.asdict(image), workloads=workloads)
 
 
 def decode_state(body: bytes) -> State:
@@ -175,6 +188,9 @@ def _decode_and_rebuild(
         state.set_observed_cluster(image.observed)
     state.specs = specs
     state.nodes.pods_on_nodes.namespaces.update(image.namespaces)
+    if image.workloads:
+        for group in (*composites, *groups):
+            group.workload = image.workloads.get(group.subject)
     state.load_groups((*composites, *groups))
     state.deleting_groups = {group.key: None for group in groups if group.deletion is not None}
     for record, facts in image.nodes:

@@ -92,7 +92,7 @@ def _build_verified_start(log: EventLog, state: State) -> LogStartWithEvents:
 
 def _load_snapshot(log: EventLog, position: int) -> tuple[State, int]:
     """Load a snapshot with its format, also of an earlier release: a damaged log cannot be folded again."""
-    for version in (SNAPSHOT_FORMAT, *reversed(READABLE_FORMATS)):
+    for version in reversed(range(min(READABLE_FORMATS), SNAPSHOT_FORMAT + 1)):
         body, _ = Snapshots(log.store, log.stream, format=version).read_body_or_fault(position)
         if body is not None:
             return decode_state(body), version

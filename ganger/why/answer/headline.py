@@ -109,6 +109,8 @@ def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
         if group.kind != "Pod" and group.subject != answer.object.subject:
             title = answer.title_of(group.subject, f"{group.kind} {group.name}")
             own = next((each for each in main.clauses if each in answer.cause.clauses), None)
+            if own is not None and own.startswith(f"{title} "):
+                return main.clauses
             return tuple(f"{title}: {each}" if each == own else each for each in main.clauses)
     return main.clauses
 

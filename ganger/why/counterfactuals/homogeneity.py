@@ -1,10 +1,15 @@
 """Fixes Pods and groups that differ from the rest of their tree, which makes every attempt an error."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from ganger.domain.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
+from ganger.domain.scheduling.homogeneity import (
+    is_basic_below_gang,
+    is_single_below_all,
+    names_other_workload,
+)
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import LastOutcome
 from ganger.why.counterfactuals.node_labels import label_nodes_remedy
@@ -16,12 +21,67 @@ from ganger.why.explaining.topology_domains import domain_noun
 
 def search_mismatch_fixes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield remedies for members that differ from their gang in priority, scheduler or topology domain."""
-    if context.entity.verdict is not LastOutcome.ERROR or not context.groups or not context.waiting_pods:
+    if not context.groups or not context.waiting_pods:
         return
-    for candidate in (*_remedies_to_match_root_group(context), *_remedies_for_split_domains(context)):
+    candidates = list(_remedies_for_forbidden_children(context))
+    if context.entity.verdict is LastOutcome.ERROR:
+        candidates += _remedies_to_match_root_group(context)
+        candidates += _remedies_for_split_domains(context)
+    for candidate in candidates:
         proved = prover.prove(candidate)
         if proved is not None:
             yield proved
+
+
+def _remedies_for_forbidden_children(context: SearchContext) -> Iterator[Remedy]:
+    """Yield a remedy that recreates the tree as Kubernetes 1.38 demands.
+
+    A basic group becomes a gang with the minimum 1, which its parent counts in the same way.
+    """
+    root = context.groups[0]
+    if root.foreign or not context.state.kubernetes_version.has_beta_trees:
+        return
+    basic = _groups_at_odds_with_an_ancestor(context, is_basic_below_gang)
+    single = _groups_at_odds_with_an_ancestor(context, is_single_below_all)
+    of_other_workloads = {
+        each.subject: each.name for each in context.groups if names_other_workload(each, root)
+    }
+
+    def correct_group(manifest: Manifest) -> None:
+        subject = manifest_subject(manifest)
+        if subject in basic:
+            minimum = "minCount" if manifest["kind"] == POD_GROUP else "minGroupCount"
+            manifest["spec"]["schedulingPolicy"] = {"gang": {minimum: 1}}
+        if subject in single:
+            manifest["spec"]["disruptionMode"] = {"all": {}}
+        if subject in of_other_workloads:
+            manifest["spec"]["workloadRef"]["workloadName"] = root.workload
+
+    corrections = (
+        ("the policy gang (minimum 1)", basic),
+        ('the disruptionMode "all"', single),
+        (f"the workloadName {root.workload}", of_other_workloads),
+    )
+    changes = [f"{value} for {first_few(groups.values())}" for value, groups in corrections if groups]
+    if changes and (recreated := context.recreate_entity_edit(correct_group)) is not None:
+        yield Remedy(
+            kind=Fix.AGREE,
+            phrase=(f"recreate the tree of {root.kind} {root.key} with {', and '.join(changes)}",),
+            edits=(recreated,),
+            subjects=tuple(basic | single | of_other_workloads),
+        )
+
+
+def _groups_at_odds_with_an_ancestor(
+    context: SearchContext, breaks_rule: Callable[[Group, Group], bool]
+) -> dict[str, str]:
+    """Return their names by subject. Parents are not enough: a corrected group passes the rule down."""
+    return {
+        group.subject: group.name
+        for ancestor in context.groups
+        for group in context.state.forest.tree(ancestor).groups()
+        if breaks_rule(group, ancestor)
+    }
 
 
 def _remedies_to_match_root_group(context: SearchContext) -> Iterator[Remedy]:

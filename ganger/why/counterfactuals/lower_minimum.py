@@ -1,4 +1,4 @@
-"""Lower minCount, which can be changed, or minGroupCount, for which the tree is recreated."""
+"""Lower minCount or minGroupCount. Before Kubernetes 1.38, a tree is recreated for a new minGroupCount."""
 
 from collections import Counter
 from collections.abc import Hashable, Iterator
@@ -42,7 +42,8 @@ def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Reme
     field = _FIELDS[group.kind]
     alone = len(context.groups) == 1
     what = f"lower {field}" if alone else f"lower {field} of {group.kind} {group.key}"
-    if group.kind != POD_GROUP:
+    is_mutable = _has_mutable_minimum(context.state, group)
+    if not is_mutable:
         what = f"recreate the tree of {context.entity.kind} {context.entity.key} with {field} of {group.name}"
     edit = _set_minimum_edit(context, group, minimum)
     assert edit is not None, "whether it can be recreated does not depend on the minimum"
@@ -54,12 +55,16 @@ def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Reme
     return Remedy(
         kind=kind,
         condition=condition,
-        phrase=(f"{what} {'to' if group.kind == POD_GROUP else 'lowered to'} {minimum}",),
+        phrase=(f"{what} {'to' if is_mutable else 'lowered to'} {minimum}",),
         edits=(edit,),
         subjects=(group.subject,),
         before=str(group.min_count),
         after=str(minimum),
     )
+
+
+def _has_mutable_minimum(state: State, group: Group) -> bool:
+    return group.kind == POD_GROUP or (state.kubernetes_version.has_beta_trees and not group.foreign)
 
 
 def _differing_children(state: State, group: Group) -> list[str]:
@@ -79,6 +84,6 @@ def _set_minimum_edit(context: SearchContext, group: Group, minimum: int) -> Edi
         if manifest["kind"] == group.kind and manifest["metadata"]["name"] == group.name:
             manifest["spec"]["schedulingPolicy"]["gang"][_FIELDS[group.kind]] = minimum
 
-    if group.kind == POD_GROUP:
+    if _has_mutable_minimum(context.state, group):
         return ChangeObject(group.kind, group.key, set_minimum)
     return context.recreate_entity_edit(set_minimum)

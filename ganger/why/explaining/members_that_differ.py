@@ -35,6 +35,8 @@ def cause_of_broken_tree_rule(state: State, entity: Entity, broken: TreeRule) ->
         fault = find_tree_fault(state, tree, members)
         if fault is None or fault.rule is not broken:
             return None
+        if fault.child is not None:
+            return _forbidden_child_cause(state, tree.group, fault.child, broken)
         odd = _too_deep_tree_cause(tree) or _differing_groups_cause(state, tree.group)
         return odd or _differing_pods_cause(state, tree.group, members)
     causes = (_split_domains_cause(state, group, broken) for group in tree.groups())
@@ -92,6 +94,23 @@ def _too_deep_tree_cause(tree: Tree) -> RootCause | None:
         kind=CauseKind.MEMBERS,
         path=tuple(each.group.subject for each in path),
         clauses=((f"{last.kind} {last.name} {where}",),),
+    )
+
+
+def _forbidden_child_cause(state: State, root: Group, child: Group, broken: TreeRule) -> RootCause:
+    if broken is TreeRule.WORKLOAD:
+        fact = f"names the Workload {child.workload}, and the root {root.name} names {root.workload}"
+        rule = "all groups of a tree must name the same Workload"
+    elif broken is TreeRule.BASIC_CHILD:
+        fact = f"has the policy basic, and its parent {child.parent} is a gang"
+        rule = "the children of a gang must be gangs"
+    else:
+        fact = f'has the disruptionMode "single", and its parent {child.parent} has "all"'
+        rule = 'the children of such a group must have "all", too'
+    return RootCause(
+        kind=CauseKind.MEMBERS,
+        path=_path_from_root(state, child),
+        clauses=((f"{child.kind} {child.name} {fact}",), (f"since Kubernetes 1.38, {rule}",)),
     )
 
 

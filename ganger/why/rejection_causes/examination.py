@@ -1,4 +1,10 @@
-"""Asks `why` about a gang at the moment of one of its rejections, without remedies or blame."""
+"""Asks `why` about a gang at the moment of one of its rejections, without remedies or blame.
+
+For a Pod without a group, the question is about its job, if that lacks nodes and its pending Pods are alike.
+A rejection that was read in a list is examined after the rest of the cluster was read. If a recorded gang
+seems to fit, it is examined again a second later, when the other changes of that moment have arrived. In a
+pruned log, a wait is examined at its first remaining rejection.
+"""
 
 from collections.abc import Hashable
 from typing import Final, NamedTuple

@@ -30,7 +30,9 @@ def test_discovery_lists_api_groups_with_first_version_preferred(api: Api) -> No
             id="core",
         ),
         pytest.param("/apis/scheduling.k8s.io/v1", "priorityclasses", id="v1"),
-        pytest.param("/apis/scheduling.k8s.io/v1beta1", "podgroups workloads", id="v1beta1"),
+        pytest.param(
+            "/apis/scheduling.k8s.io/v1beta1", "podgroups compositepodgroups workloads", id="v1beta1"
+        ),
         pytest.param(
             "/apis/scheduling.k8s.io/v1alpha3", "podgroups compositepodgroups workloads", id="v1alpha3"
         ),

@@ -54,6 +54,11 @@ NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team
             COMPOSITE,
             id="CompositePodGroup",
         ),
+        pytest.param(
+            "/apis/scheduling.k8s.io/v1beta1/namespaces/default/compositepodgroups",
+            {**COMPOSITE, "apiVersion": "scheduling.k8s.io/v1beta1"},
+            id="CompositePodGroup in v1beta1",
+        ),
         pytest.param(PRIORITIES, CLASS, id="PriorityClass"),
         pytest.param(
             "/apis/policy/v1/namespaces/default/poddisruptionbudgets", BUDGET, id="PodDisruptionBudget"

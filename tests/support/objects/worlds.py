@@ -6,6 +6,7 @@ from typing import Any
 from ganger.domain.admission.admit import Admitted, apply, create, update
 from ganger.domain.admission.deletion import Removal, delete
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.state.objects import PriorityClassFacts
 from ganger.worker.clocks import VIRTUAL_START_US
 
@@ -18,7 +19,8 @@ Manifest = dict[str, Any]
 class Objects:
     """Objects by kind and key; the version of each counts its writes."""
 
-    def __init__(self, *manifests: Manifest) -> None:
+    def __init__(self, *manifests: Manifest, minor: int = 0) -> None:
+        self.minor = minor
         self.stored: dict[tuple[str, str], Manifest] = {}
         self.versions: dict[tuple[str, str], int] = {}
         self.uids = 0
@@ -30,6 +32,9 @@ class Objects:
 
     def keys_of(self, kind: str) -> list[str]:
         return [key for each, key in self.stored if each == kind]
+
+    def kubernetes_version(self) -> ClusterVersion:
+        return ClusterVersion(self.minor)
 
     def resource_version(self, kind: str, key: str) -> str | None:
         version = self.versions.get((kind, key))

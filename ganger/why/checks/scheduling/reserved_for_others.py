@@ -9,7 +9,7 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
-from ganger.domain.log.scheduler_version import has_earlier_rules
+from ganger.domain.log.scheduler_version import predates_logged_holds
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
@@ -94,7 +94,7 @@ def may_have_unlogged_reservations(case: Case) -> bool:
     state, unit = case.state, case.unit
     if state.policy is None or state.policy.hold_after_us is None or state.gpu.holds or unit is None:
         return False
-    return unit.analysis.attempt is not None and has_earlier_rules(unit.analysis.attempt.scheduler)
+    return unit.analysis.attempt is not None and predates_logged_holds(unit.analysis.attempt.scheduler)
 
 
 def _unlogged_reservation_findings(case: Case) -> Iterator[Finding]:
