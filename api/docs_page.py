@@ -14,12 +14,18 @@ from ganger.domain.errors import NotFound
 router = APIRouter(prefix=DOCS, include_in_schema=False)
 
 _SWAGGER_UI: Final = files("fastapi_swagger.resources")
+_LICENSES: Final = files("ganger.api") / "swagger_ui_licenses"
+"""Unchanged files of the npm package swagger-ui-dist 5.34.0, which fastapi-swagger leaves out."""
+
 _FILES: Final = {
     "swagger-ui-bundle.js": (_SWAGGER_UI, "text/javascript"),
     "swagger-ui.css": (_SWAGGER_UI, "text/css"),
     "docs.mjs": (STATIC, "text/javascript"),  # not `.js`, or each page would load it
+    "LICENSE": (_LICENSES, "text/plain"),
+    "NOTICE": (_LICENSES, "text/plain"),
+    "swagger-ui-bundle.js.LICENSE.txt": (_LICENSES, "text/plain"),
 }
-"""The folder and the media type of each file that the page loads."""
+"""The folder and the media type of each file that the page loads or links."""
 
 _CONTENT_SECURITY_POLICY: Final = (
     "default-src 'none'; style-src 'self'; img-src 'self' data:; form-action 'none'; "
@@ -38,7 +44,7 @@ def docs() -> Response:
 
 @router.get("/{file}")
 def docs_file(request: Request, file: str) -> Response:
-    """Return a script or the style sheet of the page."""
+    """Return a script, the style sheet or a licence of the page."""
     if file not in _FILES:
         raise NotFound(f"there is no file {file}")
     folder, media_type = _FILES[file]

@@ -3,6 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
+from support.pages.html_pages import Page
 from support.running.api_world import NODES
 from support.running.threaded_server import listening
 from support.running.tokens import bearer, require_tokens, token_of
@@ -61,6 +62,20 @@ def test_try_it_out_writes_with_a_token_and_the_page_loads_only_our_document(api
 def test_only_the_docs_page_allows_embedded_images(api):
     assert "img-src 'self' data:;" in api.client.get("/docs").headers["content-security-policy"]
     assert "img-src 'self';" in api.client.get("/ui").headers["content-security-policy"]
+
+
+def test_the_page_links_the_licences_of_swagger_ui(api, tmp_path):
+    links = Page(api.client.get("/docs").text).links
+    named_by_bundle = api.client.get("/docs/swagger-ui-bundle.js").text.partition(" */")[0].split()[-1]
+    require_tokens(api, tmp_path, ada={"namespaces": ["default"]})
+    for file, words in {"LICENSE": "Apache License", "NOTICE": "SmartBear", named_by_bundle: "MIT"}.items():
+        assert f"/docs/{file}" in links
+        assert words in api.client.get(f"/docs/{file}").text
+
+
+@pytest.mark.parametrize("prefix", ["", "/clusters/default"])
+def test_the_web_page_links_the_docs_of_its_cluster(api, prefix):
+    assert f"{prefix}/docs" in Page(api.client.get(f"{prefix}/ui/pods").text).links
 
 
 def test_other_files_of_the_dependency_are_not_served(api):
