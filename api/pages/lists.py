@@ -1,14 +1,20 @@
-"""Objects of a kind as rows, by namespace and name."""
+"""Objects of a kind as rows, by namespace and name. Gangs are sorted by their state first."""
 
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
+from ganger.api.errors import bad_value_error
+from ganger.api.pages.gang_states import GangState, GangStates
 from ganger.api.pages.paging import Pager, paginate
 from ganger.domain.describing.queue_listing import BINDING
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.why.explaining.question import members_awaiting_binding
+
+T = TypeVar("T")
 
 LISTED_KINDS = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
 
@@ -23,11 +29,12 @@ class ObjectRow(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """One page of an object table: column headers, rows and paging links."""
+    """One page of an object table: column headers, rows, paging links, and the count of each state."""
 
     heads: tuple[str, ...]
     rows: tuple[ObjectRow, ...]
     pages: Pager
+    states: Sequence[tuple[GangState, int]] = ()
 
 
 class MemberNames(NamedTuple):
@@ -55,54 +62,61 @@ def paginate_members(state: State, kind: Kind, key: str, *, after: int, limit: i
     return MemberNames(what, *paginate(subjects, after, limit))
 
 
-def build_object_list_page(
-    state: State, kind: Kind, now: int, *, after: str, limit: int, sees: Callable[[str], bool]
+def list_pods(state: State, now: int, *, after: str, limit: int, sees: Callable[[str], bool]) -> Listing:
+    """Build one page of the Pods that the user may see. `now` is in µs."""
+    visible = {key: pod for key, pod in state.pods.items() if sees(pod.subject)}
+    shown, pages = _page_after_key(visible, after, limit)
+    return Listing(("node", "group", "priority"), tuple(_pod_row(state, pod, now) for pod in shown), pages)
+
+
+def list_gangs(
+    state: State, kind: Kind, now: int, *, only: str, after: str, limit: int, sees: Callable[[str], bool]
 ) -> Listing:
-    """Build one page of the table of a kind's objects, with only those that the user may see.
+    """Build one page of the groups that the user may see, the waiting groups first.
 
-    The page starts after the object key `after`: unlike an offset, a key stays valid while objects come and
-    go. `now` is in µs.
+    `only` is a GangState, or empty for all groups. Raises BadRequest for another text.
     """
-    heads, keys, row = _LISTS[kind.name]
-    found = sorted(key for key in keys(state) if sees(f"{kind.name}/{key}"))
-    shown, pages = paginate(found, bisect_right(found, after), limit)
+    if only not in ("", *GangState):
+        raise bad_value_error("state", only, f"must be one of {', '.join(GangState)}")
+    gangs = GangStates(state, now)
+    groups = state.groups_of_kind(kind.name)
+    states = {key: gangs.state_of(group) for key, group in groups.items() if sees(group.subject)}
+    ranks = {each: rank for rank, each in enumerate(GangState)}
+    chosen = {f"{ranks[each]} {key}": groups[key] for key, each in states.items() if only in ("", each)}
+    shown, pages = _page_after_key(chosen, after, limit)
+    counts = Counter(states.values())
+    return Listing(
+        heads=("Pods", "scheduling queue", "policy", "priority", "parent"),
+        rows=tuple(_gang_row(state, gangs, group, now) for group in shown),
+        pages=pages,
+        states=[(each, counts[each]) for each in GangState if counts[each]],
+    )
+
+
+def _page_after_key(items: Mapping[str, T], after: str, limit: int) -> tuple[list[T], Pager]:
+    """Return the items after the sort key `after`. Unlike an offset, it stays valid as items come and go."""
+    keys = sorted(items)
+    shown, pages = paginate(keys, bisect_right(keys, after), limit)
     moves = [
-        (name, found[count - 1] if isinstance(count, int) and count else "") for name, count in pages.moves
+        (name, keys[count - 1] if isinstance(count, int) and count else "") for name, count in pages.moves
     ]
-    rows = tuple(ObjectRow(f"{kind.name}/{key}", key, *row(state, key, now)) for key in shown)
-    return Listing(heads, rows, pages._replace(moves=moves))
+    return [items[key] for key in shown], pages._replace(moves=moves)
 
 
-_Cells = tuple[str, tuple[str, ...]]
-
-
-def _pod_group_cells(state: State, key: str, now: int) -> _Cells:
-    return _group_cells(state, state.groups[key], now, "minCount")
-
-
-def _composite_cells(state: State, key: str, now: int) -> _Cells:
-    return _group_cells(state, state.composites[key], now, "minGroupCount")
-
-
-def _group_cells(state: State, group: Group, now: int, minimum_field: str) -> _Cells:
-    counts, leaves = state.member_counts(), state.leaf_group_keys(group.kind, group.key)
-    placed, created = sum(map(counts.placed, leaves)), sum(map(counts.created, leaves))
-    root = state.forest.root_entity_name(group.key, group.kind)
-    return _queue_state_text(state, root, now, started=bool(placed)), (
-        _group_policy_text(group, minimum_field),
-        f"{placed} of {created}",
+def _gang_row(state: State, gangs: GangStates, group: Group, now: int) -> ObjectRow:
+    cells = (
+        gangs.describe_pods(group),
+        _queue_state_text(state, group, now),
+        _group_policy_text(group),
         str(group.priority),
         group.parent or "",
     )
+    return ObjectRow(group.subject, group.key, gangs.state_of(group), cells)
 
 
-def _pod_cells(state: State, key: str, now: int) -> _Cells:
-    pod = state.pods[key]
-    return _pod_state(state, pod, now), (
-        pod.node or "",
-        (pod.group or "").rpartition("/")[2],
-        str(pod.spec.priority),
-    )
+def _pod_row(state: State, pod: Pod, now: int) -> ObjectRow:
+    cells = (pod.node or "", (pod.group or "").rpartition("/")[2], str(pod.spec.priority))
+    return ObjectRow(pod.subject, pod.key, _pod_state(state, pod, now), cells)
 
 
 def _pod_state(state: State, pod: Pod, now: int) -> str:
@@ -114,33 +128,14 @@ def _pod_state(state: State, pod: Pod, now: int) -> str:
     return pod.phase if lane is None else lane.value
 
 
-def _queue_state_text(state: State, entity: str, now: int, *, started: bool) -> str:
-    """Return the entity's state in the scheduling queue, else `binding`, `started` or an empty text."""
-    waiting = state.queue.entities.get(entity)
+def _queue_state_text(state: State, group: Group, now: int) -> str:
+    """Return the group's state in the scheduling queue, else `binding` or an empty text."""
+    waiting = state.entity_of_group(group.kind, group.key)
     if waiting is not None:
         return state.queue.lane_of(waiting, now).value
-    if any(state.entity_name(state.pods[key]) == entity for key in state.assumed):
-        return BINDING
-    return "started" if started else ""
+    return BINDING if members_awaiting_binding(state, group) else ""
 
 
-def _group_policy_text(group: Group, counted: str) -> str:
-    return f"{counted} {group.min_count}" if group.policy == "gang" else group.policy
-
-
-_LISTS: Mapping[
-    str,
-    tuple[tuple[str, ...], Callable[[State], Mapping[str, object]], Callable[[State, str, int], _Cells]],
-] = {
-    POD_GROUP.name: (
-        ("policy", "Pods on nodes", "priority", "parent"),
-        lambda state: state.groups,
-        _pod_group_cells,
-    ),
-    COMPOSITE_POD_GROUP.name: (
-        ("policy", "Pods on nodes", "priority", "parent"),
-        lambda state: state.composites,
-        _composite_cells,
-    ),
-    POD.name: (("node", "group", "priority"), lambda state: state.pods, _pod_cells),
-}
+def _group_policy_text(group: Group) -> str:
+    field = "minCount" if group.kind == POD_GROUP.name else "minGroupCount"
+    return f"{field} {group.min_count}" if group.policy == "gang" else group.policy

@@ -25,7 +25,7 @@ from ganger.api.pages.key_figures import (
     waiting_job_figures,
 )
 from ganger.api.pages.links import Links
-from ganger.api.pages.lists import LISTED_KINDS, build_object_list_page, paginate_members
+from ganger.api.pages.lists import LISTED_KINDS, list_gangs, list_pods, paginate_members
 from ganger.api.pages.node_map import render_map_part
 from ganger.api.pages.nodes import NodesQuery, nodes_page
 from ganger.api.pages.paging import validate_sort
@@ -43,6 +43,7 @@ from ganger.domain.kube import wording
 from ganger.domain.kube.kinds import (
     COMPOSITE_POD_GROUP,
     NODE,
+    POD,
     POD_GROUP,
     WORKLOAD,
     Kind,
@@ -144,7 +145,14 @@ def jobs(request: Request, served: ExistingCluster, query: Annotated[JobsQuery, 
 
 
 @router.get("/{kind}")
-def objects(request: Request, served: ExistingCluster, kind: str, at: At = None, after: str = "") -> Response:
+def objects(
+    request: Request,
+    served: ExistingCluster,
+    kind: str,
+    at: At = None,
+    after: str = "",
+    only: Annotated[str, Query(alias="state")] = "",
+) -> Response:
     """All objects of a kind."""
     wanted = next((each for each in LISTED_KINDS if each.plural == kind), None)
     if wanted is None:
@@ -162,10 +170,13 @@ def objects(request: Request, served: ExistingCluster, kind: str, at: At = None,
     if wanted is NODE:
         return nodes_page(request, served.cluster, NodesQuery.from_request(request))
     with state_for_user(request, served.cluster, at) as (state, now):
-        listing = build_object_list_page(
-            state, wanted, now, after=after, limit=ROWS_PER_PAGE, sees=make_visibility_predicate(request)
-        )
         page = PageFrame(request, served.cluster, at, state, now)
+        sees = make_visibility_predicate(request)
+        if wanted is POD:
+            listing = list_pods(state, now, after=after, limit=ROWS_PER_PAGE, sees=sees)
+        else:
+            listing = list_gangs(state, wanted, now, only=only, after=after, limit=ROWS_PER_PAGE, sees=sees)
+            page.carry_parameters_into_links("state")
         page.enable_live_updates(WHOLE_CLUSTER)
     name = (
         "Workloads and PodGroups"
@@ -264,6 +275,8 @@ def _render_object_page(
         page.enable_live_updates(subjects_for_live_updates(state, kind, key))
         members = paginate_members(state, kind, key, after=query.members, limit=MEMBERS_PER_PAGE)
         progress = pod_set_progress_of(state, subject)
+        is_node = kind is NODE and key in state.node_records
+        labels = sorted(state.nodes.facts(key).labels.items()) if is_node else []
     query.configure_page(page, subject)
     sees, position = make_visibility_predicate(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
@@ -280,6 +293,7 @@ def _render_object_page(
         answer=explanation,
         level=level,
         members=members,
+        labels=labels,
         **history,
         **_job_size_and_headline_figures(cluster, explanation, progress, page.position),
     )

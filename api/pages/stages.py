@@ -2,7 +2,7 @@
 
 from typing import Final, Literal, NamedTuple
 
-from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.finding import Effect, Outlook, Stage
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import findings_to_show
 
@@ -25,7 +25,10 @@ class StageInRow(NamedTuple):
     is_headline: bool = False
 
 
-def css_tone_of(status: Effect | None) -> Tone:
+def css_tone_of(status: Effect | None, answer: Explanation) -> Tone:
+    """Return the colour of a status in `answer`. A cause that passes by waiting is not red."""
+    if status is Effect.BLOCKS and answer.outlook is Outlook.WAITING:
+        return "held"
     return _TONES.get(status, "held")
 
 
@@ -39,7 +42,7 @@ def build_stage_row(answer: Explanation) -> list[StageInRow]:
     for stage in Stage:
         is_headline, status = stage is findings[0].stage, gravest.get(stage)
         if status is not None:
-            row.append(StageInRow(stage, _STATES[status], css_tone_of(status), is_headline))
+            row.append(StageInRow(stage, _STATES[status], css_tone_of(status, answer), is_headline))
         elif is_reached:
             row.append(StageInRow(stage, _STATES[Effect.CLEARED], "good"))
         else:

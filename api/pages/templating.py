@@ -23,7 +23,7 @@ from ganger.history.history import HistoryEntry
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
-from ganger.why.answer.folded_tree import fold_tree
+from ganger.why.answer.folded_tree import fold_tree, groups_of_headline
 from ganger.why.answer.shown_changes import change_lines, describe_search_limits
 from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait_time_and_attempts
 from ganger.why.operations import wording as operation_words
@@ -90,6 +90,7 @@ _environment.filters |= {
     "change_lines": change_lines,
     "search_limits": describe_search_limits,
     "folded_tree": fold_tree,
+    "headline_groups": groups_of_headline,
     "tone": css_tone_of,
     "other_findings": answer.secondary_findings,
     "no_help": answer.no_remedy_message,

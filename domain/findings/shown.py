@@ -47,6 +47,8 @@ class ShownShortage(msgspec.Struct, frozen=True, kw_only=True):
     """What there is for the job at `horizon`."""
     horizon: Horizon
     """`now`, `atBest` (after the jobs that can end have ended), or `ifEmpty` (without any other job)."""
+    groups: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The subjects of the groups of a tree whose Pods are counted. Left out for another job."""
 
 
 class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
@@ -174,12 +176,14 @@ def _says_the_same(earlier: ShownFinding, later: ShownFinding) -> bool:
 
 def _render_shortage(shortage: NodeShortage | QuotaShortage) -> ShownShortage:
     row = shortage.rows[0]
+    parts = () if isinstance(row, QuotaRow) else tuple(row.parts)
     return ShownShortage(
         resource=row.resource,
         unit=Unit.AMOUNT if isinstance(row, QuotaRow) else row.unit,
         needed=row.needed,
         room=row.room[shortage.horizon],
         horizon=shortage.horizon,
+        groups=tuple(part.group.subject for part in parts if part.group) or msgspec.UNSET,
     )
 
 

@@ -1,14 +1,16 @@
 """A tree of groups as the terminal and the page show it: equal siblings share a line."""
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Collection, Hashable, Iterator
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from ganger.domain.describing.figures import TreeNode
 from ganger.domain.kube.wording import by_count
 from ganger.why.answer.detail_lines import needed_members_text
 from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.headline import findings_to_show
 
 MAX_OTHER_GROUPS: Final = 8
 """Below each group, so many kinds of groups are shown that neither block nor were asked about."""
@@ -17,7 +19,7 @@ MAX_OTHER_GROUPS: Final = 8
 class FoldedGroup(NamedTuple):
     """A group that stands for `alike` more equal siblings. `hidden` of its children are left out.
 
-    `is_on_path` means that it blocks, or is above the group that `blocks`.
+    `is_on_path` means that it is the group of the answer's cause, or is above that group.
     """
 
     node: TreeNode
@@ -59,13 +61,39 @@ class FoldedGroup(NamedTuple):
             yield from child.with_descendants()
 
 
-def fold_tree(answer: Explanation, most: int = MAX_OTHER_GROUPS) -> FoldedGroup | None:
+class HeadlineGroups(NamedTuple):
+    """The groups whose lack of room the headline counts, and the resource if the headline names it.
+
+    The scheduler can have stopped at another group, such as the first group that does not fit right now.
+    """
+
+    subjects: tuple[str, ...] = ()
+    resource: str = ""
+
+
+def groups_of_headline(answer: Explanation) -> HeadlineGroups:
+    main = next(iter(findings_to_show(answer)), None)
+    if main is None or main.shortage is UNSET or main.shortage.groups is UNSET:
+        return HeadlineGroups()
+    resource = main.shortage.resource
+    is_named = f" {resource}" in main.text  # not if a selector or a taint leaves no node
+    return HeadlineGroups(main.shortage.groups, resource if is_named else "")
+
+
+def fold_tree(
+    answer: Explanation, most: int = MAX_OTHER_GROUPS, blocking: Collection[str] = ()
+) -> FoldedGroup | None:
     """Fold the answer's tree. The blocking group, the one asked about and their ancestors always stand alone.
 
     `most` limits the kinds of other groups below each group. Those that fall short are kept first,
-    and one without a quorum always.
+    and one without a quorum always. The groups in `blocking`, if any, block instead of that of the cause.
+    They are never left out, and share a line only with each other.
     """
     path, asked = () if answer.cause is None else answer.cause.path, answer.group or answer.object.subject
+    blockers = frozenset(blocking or path[-1:])
+
+    def has_blocker(node: TreeNode) -> bool:
+        return node.group in blockers or any(map(has_blocker, node.children))
 
     def stands_alone(node: TreeNode) -> bool:
         return node.group in path or node.group == asked or any(map(stands_alone, node.children))
@@ -73,15 +101,18 @@ def fold_tree(answer: Explanation, most: int = MAX_OTHER_GROUPS) -> FoldedGroup 
     def fold(node: TreeNode, depth: int, alike: int) -> FoldedGroup:
         kinds: dict[Hashable, list[TreeNode]] = {}
         for child in node.children:
-            kinds.setdefault(child.group if stands_alone(child) else _shape_of(child), []).append(child)
-        others = [key for key, equal in kinds.items() if not stands_alone(equal[0])]
+            kind = child.group if stands_alone(child) else (_shape_of(child), has_blocker(child))
+            kinds.setdefault(kind, []).append(child)
+        others = [
+            key for key, equal in kinds.items() if not (stands_alone(equal[0]) or has_blocker(equal[0]))
+        ]
         others.sort(key=lambda key: (_has_quorum(kinds[key][0]), _fits(kinds[key][0])))
         shown = most or int(not all(_has_quorum(kinds[key][0]) for key in others))
         hidden = sum(len(kinds.pop(key)) for key in others[shown:])
         children = tuple(fold(equal[0], depth + 1, len(equal) - 1) for equal in kinds.values())
-        return FoldedGroup(
-            node, depth, alike, children, hidden, node.group in path, (node.group,) == path[-1:]
-        )
+        if node.group in blocking and _fits(node):
+            node = replace(node, placeable=None)  # it fitted only alone, or in another domain
+        return FoldedGroup(node, depth, alike, children, hidden, node.group in path, node.group in blockers)
 
     return None if answer.tree is None else fold(answer.tree, 0, 0)
 

@@ -110,3 +110,13 @@ def test_node_shows_not_ready_and_free_as_upper_bound_if_pods_are_unread(
     text = Page(api.client.get("/ui/nodes").text).text
     assert "n1 NotReady" in text
     assert ("less may be free" in text, "free, at most" in text) == (bool(lacks),) * 2
+
+
+def test_a_node_shows_its_labels_of_that_time_as_links_to_the_nodes_with_them(mixed: Api) -> None:
+    before = mixed.served.cluster.state.position
+    mixed.served.cluster.apply([node("n2", gpu=6, labels={"zone": "b"})])
+    now = Page(mixed.client.get("/ui/nodes/n2").text)
+    assert _names(mixed, next(link for link in now.links if "zone" in link)) == ["n2"]
+    then = Page(mixed.client.get(f"/ui/nodes/n2?at={before}").text)
+    assert f"{MODEL}=H100 zone=a" in then.text
+    assert f"/ui/nodes?at={before}&search=zone%3Da" in then.links

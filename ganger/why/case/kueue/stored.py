@@ -18,14 +18,20 @@ def stored_workload_manifest(case: Case) -> dict[str, Any] | None:
 def _find_stored_workload(case: Case) -> dict[str, Any] | None:
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
-    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
-
     groups = case.job.groups or (case.unit.group if case.unit else None,)
-    keys = (each.key.removesuffix(suffixed_gang_key("", "Kueue")) for each in groups if each and each.foreign)
-    found = [manifest for key in keys if (manifest := find_manifest(case.state, KUEUE_WORKLOAD, key))]
+    found = [manifest for each in groups if each and (manifest := workload_of_group(case.state, each))]
     return min(
         found, key=lambda each: (has_finished(each), not _is_pending_elastic_slice(each)), default=None
     )
+
+
+def workload_of_group(state: State, group: Group) -> dict[str, Any] | None:
+    """Return the manifest of the Workload that `group` stands for."""
+    if not group.foreign:
+        return None
+    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
+
+    return find_manifest(state, KUEUE_WORKLOAD, group.key.removesuffix(suffixed_gang_key("", "Kueue")))
 
 
 def group_of_workload(state: State, key: str) -> Group | None:
