@@ -74,6 +74,7 @@ def without_dips(blamed: Iterable[Change]) -> tuple[Change, ...]:
     """Leave out each blamed update that returns to the value of an earlier one, as in 8, 7, 0, 7.
 
     The value in between was of no use to the job, or else the earlier update would not be blamed.
+    An update that gives back a part of an earlier loss, as in 8, 2, 3, is left out too: it has done no harm.
     """
     kept: list[Change] = []
     latest: dict[object, int] = {}
@@ -82,7 +83,7 @@ def without_dips(blamed: Iterable[Change]) -> tuple[Change, ...]:
             field, *consequences = change.fields
             key = change.kind, change.ref, field.path
             first = kept[latest[key]] if key in latest else None
-            if first is not None and first.fields[0].after == field.after:
+            if first is not None and (first.fields[0].after == field.after or _is_improvement(field)):
                 paths = {each.path for each in first.fields}
                 further = (each for each in consequences if each.path not in paths)
                 kept[latest[key]] = replace(first, fields=(*first.fields, *further))

@@ -12,6 +12,7 @@ import numpy as np
 from ganger.domain.kube.node_selectors import selector_text
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Points, Rows
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, TopologyFilter
 from ganger.domain.nodes.plugins.score_plugin import TopologyScore, normalize_scores_with
 from ganger.domain.nodes.topology_counts import HOSTNAME, SpreadCounts, TopologyCounts
@@ -32,11 +33,18 @@ class PodTopologySpread(TopologyFilter, TopologyScore):
     weight = "pod_topology_spread"
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
+        affinity = NodeAffinityPlugin()
+        selected = [node for node in cluster.nodes if not affinity.rules_out(node, shape)]
         for constraint in shape.spread:
-            if constraint.hard:
+            if not constraint.hard:
+                continue
+            key = constraint.topology_key
+            if selected and not any(key in node.labels for node in selected):
+                yield f"its spread constraint needs the label {key}, and no node that it selects has it"
+            else:
                 yield (
                     f"the number of Pods with {selector_text(constraint.selector)} may differ by at most "
-                    f"{constraint.max_skew} between the values of {constraint.topology_key}"
+                    f"{constraint.max_skew} between the values of {key}"
                 )
 
     def verdict(self, counts: TopologyCounts, size: int) -> FilterVerdict:

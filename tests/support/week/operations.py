@@ -94,6 +94,8 @@ class WeekOfOperations(Week):
         self._finish_jobs(pool)
         if pool.name == "broken":
             self._restart_device_plugin(pool)
+        elif pool.name == "quota":
+            self._set_quota(pool, "partly restored quota", 5, writer="finops")
         yield
         self.random.choice([self._stamp_nodes, self._roll_out_equal_pods])(pool)
         yield
@@ -294,9 +296,9 @@ class WeekOfOperations(Week):
     def _lower_quota(self, pool):
         self._set_quota(pool, "lowered quota", 4)
 
-    def _set_quota(self, pool, name, gpus):
+    def _set_quota(self, pool, name, gpus, writer="kubectl-edit"):
         (quota,) = self.cluster.find("ResourceQuota", pool.name)
-        with self._operation(name, "kubectl-edit"):
+        with self._operation(name, writer):
             self._write(quota, ("spec", "hard", GPU_QUOTA), str(gpus))
             update_quota_status(self.cluster, pool.name)
             self._settle()

@@ -124,9 +124,19 @@ def test_raised_quota_stays(ask):
     assert blamed(answer) == ["node n2 went from pool=train to pool=serving"]
 
 
-def test_quota_that_was_partly_given_back_is_named_with_both_changes(ask):
+def test_giving_back_a_part_of_a_quota_is_not_blamed(ask):
     answer = ask(*POOL, quota(24), quota(8), quota(16))
-    assert [(change.before, change.after) for change in answer.changes] == [("24", "8"), ("8", "16")]
+    assert [(change.before, change.after) for change in answer.changes] == [("24", "8")]
+
+
+@pytest.mark.slow
+def test_spread_that_fails_for_a_lost_label_does_not_name_the_skew(ask):
+    spread = {"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
+    versions = node("other", pool="serving", rack="a"), node("n0", rack="a"), node("n0")
+    answer = ask(*versions, pods=1, made=1, topologySpreadConstraints=[spread])
+    assert blamed(answer) == ["node n0 lost the label rack=a"]
+    assert "needs the label rack" in answer.findings[0].details
+    assert "may differ" not in answer.findings[0].details
 
 
 def test_job_that_only_waits_blames_nothing(ask):
