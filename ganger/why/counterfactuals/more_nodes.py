@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.kube.host_ports import ports_conflict
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
@@ -20,6 +21,7 @@ from ganger.domain.kube.resources import PODS, to_quantity
 from ganger.domain.kube.wording import count_noun, first_few, plural
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.topology_counts import HOSTNAME
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
@@ -48,12 +50,13 @@ class _NewNodes(NamedTuple):
 def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that adds the fewest nodes with which the job starts; ties go by today's room."""
     models, most = _model_nodes(context), min(len(context.pods_to_place), _MAX_NEW_NODES)
+    usable = [each for each in models if not _do_daemon_sets_take_ports(context, each)]
     of_one_kind = (
         _NewNodes([each] * most, context.shortfall.new_nodes_needed(each))
-        for each in models[:_MAX_NODE_KINDS]
+        for each in usable[:_MAX_NODE_KINDS]
     )
     best: tuple[int, Remedy] | None = None
-    for new in (*_new_nodes_across_domains(context, models), *of_one_kind):
+    for new in (*_new_nodes_across_domains(context, usable), *of_one_kind):
         if best is None or new.guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
             limit = len(new.models) if best is None else min(len(new.models), best[0] - 1)
             best = (
@@ -73,8 +76,8 @@ def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy
         best = _search_new_node_kind(context, prover, reduce(or_, requests), most)
         if best is None and len(requests) > 1:  # the Pods may have to share one node
             best = _search_new_node_kind(context, prover, reduce(add, requests), 1)
-    if best is None and models and context.waiting_claims.any_volumes:
-        best = _search_other_zones(context, prover, [models[0]] * most)
+    if best is None and usable and context.waiting_claims.any_volumes:
+        best = _search_other_zones(context, prover, [usable[0]] * most)
     if best is not None:
         yield best[1]
 
@@ -252,11 +255,23 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
 
 def _daemon_set_requests(context: SearchContext, model: str) -> Counter[str]:
     """Return what DaemonSets and static Pods take of the node `model`, and so of each new node like it."""
-    pods = (pod for pod in context.pods_by_node.get(model, ()) if not ends_by_itself(context.state, pod))
     taken = Counter[str]()
-    for pod in daemon_pods_among(pods, context.manifests_at):
+    for pod in _daemon_pods_on(context, model):
         taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
     return taken
+
+
+def _do_daemon_sets_take_ports(context: SearchContext, model: str) -> bool:
+    """Whether each waiting Pod needs a host port that a DaemonSet would take on a new node like `model`."""
+    if not any(shape.host_ports for shape in context.shapes):
+        return False
+    taken = [port for pod in _daemon_pods_on(context, model) for port in pod.spec.shape.host_ports]
+    return all(ports_conflict(shape.host_ports, taken) for shape in context.shapes)
+
+
+def _daemon_pods_on(context: SearchContext, node: str) -> list[Pod]:
+    pods = (pod for pod in context.pods_by_node.get(node, ()) if not ends_by_itself(context.state, pod))
+    return daemon_pods_among(pods, context.manifests_at)
 
 
 def _allocatable_after_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:

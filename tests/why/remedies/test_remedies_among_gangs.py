@@ -152,6 +152,16 @@ def test_busy_cluster_gets_four_remedies_within_20_trials(store, monkeypatch):
     assert len(forks) <= 20
 
 
+@pytest.mark.parametrize("is_daemon", [True, False])
+def test_new_node_frees_a_host_port_unless_a_daemon_set_has_it(store, is_daemon):
+    holder = daemon("agent", "n1") if is_daemon else pod("agent", node="n1")
+    wanted = gang("wanted", 1)
+    for each in (holder, wanted[-1]):
+        each["spec"]["containers"][0]["ports"] = [{"containerPort": 9400, "hostPort": 9400}]
+    trial = trial_after(store, [node("n1", gpu=8), holder], wanted)
+    assert ("addNodes" in offered(trial)) is not is_daemon
+
+
 def test_no_remedy_deletes_daemon_set_pod(store):
     trial = trial_after(store, [node("n1", gpu=8), daemon("agent", "n1", gpu=1)], gang("wanted", 1))
     assert helps(trial, [DeleteObject("Pod", "default/agent")])
