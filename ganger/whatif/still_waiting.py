@@ -91,6 +91,7 @@ class WaitingJobs:
         """Group waiting jobs by cause, the most frequent first. Identical jobs share one diagnosis.
 
         With `merge`, different jobs also share a group if their causes have the same code and resource.
+        Causes without a resource, such as taints, must have the same words.
         """
         alike: dict[Hashable, dict[str, str]] = {}
         seen: set[Hashable] = set()
@@ -105,9 +106,8 @@ class WaitingJobs:
             first = next(iter(jobs.values()))
             if first in self._causes or ((self._every or index < _MOST_DIAGNOSES) and not self._late()):
                 code, resource, because = self._main_cause(first)
-                groups.setdefault((code, resource) if merge else first, (code, because or code, {}))[
-                    2
-                ].update(jobs)
+                key = (code, resource or because) if merge else first
+                groups.setdefault(key, (code, because or code, {}))[2].update(jobs)
             else:
                 groups.setdefault(None, (None, "the cause was not looked up", {}))[2].update(jobs)
         causes = (

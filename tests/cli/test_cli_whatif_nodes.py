@@ -181,3 +181,11 @@ def test_jobs_that_differ_only_in_their_images_have_one_cause(ganger, dump):
         each["spec"]["containers"][0]["image"] = f"example.com/job-{n}"
 
     assert "\n  30 jobs, such as " in ganger(*dump(node("a", gpu=8), *waiting)).out
+
+
+def test_jobs_that_different_rules_keep_waiting_do_not_share_a_cause(ganger, dump):
+    waiting = [pod(pool, nodeSelector={"pool": pool}) for pool in ("red", "blue")]
+
+    told = ganger(*dump(node("a", gpu=8), *waiting)).unwrapped.partition("Still waiting")[2]
+    assert "pool=red" in told
+    assert "pool=blue" in told
