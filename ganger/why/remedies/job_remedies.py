@@ -26,6 +26,7 @@ from ganger.domain.workloads.jobs.job_pod_group import MIN_COUNT, uses_spec_sche
 from ganger.domain.workloads.jobs.job_view import unshared_root_groups, view_of
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.read_kinds.policies import RUNTIME_CLASS
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.job_edits import (
@@ -245,10 +246,7 @@ class _RemedyTranslator:
     # The job itself
 
     def _template_remedy(self, change: Remedy) -> Remedy:
-        """Move `change` from the Pods to the job's template.
-
-        A constraint that the template lacks comes from an earlier template, or else from the job's operator.
-        """
+        """Move `change` from the Pods to the job's template."""
         ref, top = self._case.ref, self._top
         of_pods = [edit for edit in change.edits if isinstance(edit, ChangeObject | RecreateObjects)]
         roles = self._roles_of_pods(change.pods)
@@ -257,11 +255,10 @@ class _RemedyTranslator:
         if top is not None and not any(self._is_native_gang("/".join(each)) for each in groups):
             rewrite = partial(self._rewrite_template, of_pods[0].rewrite)
             if of_job := template_edits(top, [role.path for role in roles], rewrite):
-                if change.kind in FEWER_RULES_KINDS and not self._changes_template(roles, of_pods[0].rewrite):
-                    how = f" again, if its Pods have their {change.before} from an earlier template"
-                    if any(role.domains for role in roles):
-                        how = " again, without the annotation exclusive-topology"
-                    return Remedy(kind=Fix.RESUBMIT, phrase=("submit ", ref, how), subjects=(ref.subject,))
+                if change.kind in FEWER_RULES_KINDS and not _changes_specs(
+                    _template_specs(roles), of_pods[0].rewrite
+                ):
+                    return self._remedy_outside_template(change, roles, of_pods[0].rewrite)
                 edits = (*(edit for edit in edits if edit not in of_pods), *of_job)
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
@@ -301,17 +298,41 @@ class _RemedyTranslator:
                 part["resources"] = resources
         return spec
 
-    def _changes_template(self, roles: Sequence[PodRole], rewrite: Rewrite) -> bool:
-        specs = [role.template["spec"] for role in roles if role.template]
-        pods = [{"kind": POD.name, "metadata": {}, "spec": deepcopy(spec)} for spec in specs]
-        for pod in pods:
-            rewrite(pod)
-        return [pod["spec"] for pod in pods] != specs
+    def _remedy_outside_template(self, change: Remedy, roles: Sequence[PodRole], rewrite: Rewrite) -> Remedy:
+        """Return advice on a constraint from a RuntimeClass, the job's operator, or an earlier template."""
+        ref = self._case.ref
+        if any(role.domains for role in roles):
+            how = "without the annotation exclusive-topology"
+        elif name := self._find_runtime_class_with_selector(roles, rewrite):
+            how = f"without RuntimeClass {name}, which adds {change.before}"
+        else:
+            how = f"if its Pods have their {change.before} from an earlier template"
+        return Remedy(kind=Fix.RESUBMIT, phrase=("submit ", ref, f" again, {how}"), subjects=(ref.subject,))
+
+    def _find_runtime_class_with_selector(self, roles: Sequence[PodRole], rewrite: Rewrite) -> str | None:
+        for spec in _template_specs(roles):
+            name: str = spec.get("runtimeClassName") or ""
+            scheduling = (self._case.get(RUNTIME_CLASS, name) or {}).get("scheduling") or {}
+            selector = scheduling.get("nodeSelector")
+            if selector and _changes_specs([{**spec, "nodeSelector": selector}], rewrite):
+                return name
+        return None
 
     def _rewrite_template(self, rewrite: Rewrite, template: Manifest) -> None:
         pod = {"kind": POD.name, "metadata": {}, "spec": self._spec_with_requests(template)}
         rewrite(pod)
         template["spec"] = pod["spec"]
+
+
+def _template_specs(roles: Sequence[PodRole]) -> list[Manifest]:
+    return [role.template["spec"] for role in roles if role.template]
+
+
+def _changes_specs(specs: list[Manifest], rewrite: Rewrite) -> bool:
+    pods = [{"kind": POD.name, "metadata": {}, "spec": deepcopy(spec)} for spec in specs]
+    for pod in pods:
+        rewrite(pod)
+    return [pod["spec"] for pod in pods] != specs
 
 
 def _edited_object_keys(edit: Edit) -> Iterator[str]:

@@ -8,8 +8,10 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Audience
 from ganger.why.case.message_causes import names_cause
 from ganger.why.question import why_job
+from support.objects.job_objects import NODE, TEMPLATE, batch_job, pod
 from support.paths import DATA
 from support.questions.asking import answer, case_of, report
+from support.questions.creating import thing
 
 FOLDER = DATA / "saved_clusters" / "evidence"
 FIT, RING, DAEMON = "Pod/lab/fit", "Pod/lab/ring", "fabric-q7x2m-5872c"
@@ -84,3 +86,17 @@ def test_tenant_learns_that_the_daemon_crashes_but_not_its_name():
     assert told.would_help[0].change.startswith("ask your administrator")
     assert DAEMON not in repr(told)
     assert "nvidia-dra-driver-gpu" not in repr(told)
+
+
+@pytest.mark.parametrize(
+    ("label", "origin"), [("kata", "RuntimeClass kata"), ("other", "an earlier template")]
+)
+def test_a_selector_outside_the_template_is_traced_to_the_runtime_class_that_has_it(label, origin):
+    runtime = thing("RuntimeClass", "kata", api="node.k8s.io/v1", namespace="", handler="kata")
+    runtime["scheduling"] = {"nodeSelector": {label: "true"}}
+    spec = TEMPLATE["spec"] | {"runtimeClassName": "kata"}
+    job = batch_job(template={"spec": spec})
+    waiting = pod("a", job, "Pending") | {"spec": spec | {"nodeSelector": {"kata": "true"}}}
+    told = answer([NODE, runtime, job, waiting], "Job/team/train", forks=20)
+    (advice,) = (each.change for each in told.would_help if each.kind == "resubmit")
+    assert origin in advice
