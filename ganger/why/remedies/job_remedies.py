@@ -304,7 +304,7 @@ class _RemedyTranslator:
         if any(role.domains for role in roles):
             how = "without the annotation exclusive-topology"
         elif name := self._find_runtime_class_with_selector(roles, rewrite):
-            how = f"without RuntimeClass {name}, which adds {change.before}"
+            how = f"without RuntimeClass {name}, which adds the selector, if it can run without that class"
         else:
             how = f"if its Pods have their {change.before} from an earlier template"
         return Remedy(kind=Fix.RESUBMIT, phrase=("submit ", ref, f" again, {how}"), subjects=(ref.subject,))

@@ -89,11 +89,11 @@ def test_tenant_learns_that_the_daemon_crashes_but_not_its_name():
 
 
 @pytest.mark.parametrize(
-    ("label", "origin"), [("kata", "RuntimeClass kata"), ("other", "an earlier template")]
+    ("selector", "origin"), [({"kata": "true"}, "RuntimeClass kata"), ({}, "an earlier template")]
 )
-def test_a_selector_outside_the_template_is_traced_to_the_runtime_class_that_has_it(label, origin):
+def test_a_selector_outside_the_template_is_traced_to_the_runtime_class_that_has_it(selector, origin):
     runtime = thing("RuntimeClass", "kata", api="node.k8s.io/v1", namespace="", handler="kata")
-    runtime["scheduling"] = {"nodeSelector": {label: "true"}}
+    runtime["scheduling"] = {"nodeSelector": selector}
     spec = TEMPLATE["spec"] | {"runtimeClassName": "kata"}
     job = batch_job(template={"spec": spec})
     waiting = pod("a", job, "Pending") | {"spec": spec | {"nodeSelector": {"kata": "true"}}}
