@@ -20,7 +20,7 @@ def test_fields_are_compared_with_the_version_before_of_the_same_object(api):
     cluster.delete([(NODE, "n1")], grace=0)
     cluster.apply([node("n1", labels={"pool": "c"})])
     assert "Node n1 went from pool=a to pool=b" in text_of(api, 3)
-    assert text_of(api, 3).endswith("field before after metadata.labels.pool a b")
+    assert text_of(api, 3).endswith("field before after metadata.labels.pool a b HTTP API")  # then the footer
     assert "metadata.labels.pool b (absent)" in text_of(api, 4)
     assert "no earlier version" in text_of(api, 5)
     assert "metadata.labels.pool c" in text_of(api, 5)
