@@ -42,6 +42,13 @@ def test_commands_agree_on_gpus_stage_and_start_in_recorded_clusters(path: Path,
         assert disagreements(cluster) == []
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["best-domain-of-tree", "either-job-would-do"])
+def test_commands_agree_on_a_tree_that_several_jobs_share(name: str, tmp_path: Path) -> None:
+    with observed(tmp_path, added(*SAVED[f"least_remedies/{name}/cluster.json.gz"]), listed=True) as cluster:
+        assert disagreements(cluster) == []
+
+
 def test_job_over_its_kai_queue_limit_has_stage_queued(tmp_path: Path) -> None:
     with observed(tmp_path, added(*SAVED["gangs/kai-dra-over-limit.json.gz"]), listed=True) as cluster:
         assert [job.row.stage for job in jobs_of(cluster) if job.listed] == ["queued"]

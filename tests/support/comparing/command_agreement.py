@@ -40,11 +40,15 @@ from ganger.worker.cluster import Cluster
 
 
 class Job(NamedTuple):
-    """`listed` is its item in `why -A`, and `row` its latest run in `report --by job`."""
+    """`listed` is its item in `why -A`, and `row` its latest run in `report --by job`.
+
+    `why -A` lists a gang that several jobs share by these jobs: `listed_members`.
+    """
 
     case: Case
     listed: UnstartedJob | None
     row: ReportGroup | None
+    listed_members: list[UnstartedJob]
 
     @property
     def started(self) -> bool | None:
@@ -59,7 +63,16 @@ def jobs_of(cluster: Cluster) -> list[Job]:
     )
     rows = {Ref(str(each.kind).partition(".")[0], str(each.namespace), each.name): each for each in groups}
     cases = (Case(cluster, state, now, ref) for ref in all_jobs(cluster, state, None))
-    return [Job(case, listed.get(case.ref.subject), rows.get(case.ref)) for case in cases]
+    jobs = []
+    for case in cases:
+        members = [listed[each.subject] for each in _jobs_that_share_gang(case) if each.subject in listed]
+        jobs.append(Job(case, listed.get(case.ref.subject), rows.get(case.ref), members))
+    return jobs
+
+
+def _jobs_that_share_gang(case: Case) -> set[Ref]:
+    pods = () if case.job.parts else case.job.pods
+    return {top_level_job_of(case.cluster, case.state, pod) for pod in pods} - {case.ref}
 
 
 def metrics_of(cluster: Cluster) -> Counter[str]:
@@ -85,8 +98,10 @@ def disagreements(cluster: Cluster, jobs: list[Job] | None = None) -> list[str]:
 
 
 def _job_disagreements(job: Job) -> Iterator[str]:
-    case, listed, row = job
-    if (alone := why_job(case.cluster, case.ref, now=case.now).started) != job.started:
+    case, listed, row, members = job
+    alone = why_job(case.cluster, case.ref, now=case.now).started
+    is_listed_by_members = listed is None and any(each.started == alone for each in members)
+    if alone != job.started and not is_listed_by_members:
         yield f"started is {alone} in why, and {job.started} in why -A"
     if row is None:
         yield from () if _needs_no_report_row(case) else ("it has no row",)
@@ -106,9 +121,7 @@ def _job_disagreements(job: Job) -> Iterator[str]:
 def _needs_no_report_row(case: Case) -> bool:
     """The Jobs of a CronJob have the rows, and so have jobs that share a gang. A service can be at zero."""
     job = case.job
-    shares_gang = not job.parts and any(
-        top_level_job_of(case.cluster, case.state, pod) != case.ref for pod in job.pods
-    )
+    shares_gang = bool(_jobs_that_share_gang(case))
     return case.ref.kind in JOB_CREATOR_KINDS or shares_gang or (job.wanted == 0 and not job.pods)
 
 
@@ -194,7 +207,8 @@ def _sum_disagreements(cluster: Cluster, jobs: list[Job]) -> Iterator[str]:
         .moments[-1]
         .gpus
     )
-    on_nodes = total_gpus(each for job in jobs for each in gpus_per_pod(job.case, job.case.job.bound))
+    bound = {pod.key: (job.case, pod) for job in jobs for pod in job.case.job.bound}
+    on_nodes = total_gpus(each for case, pod in bound.values() for each in gpus_per_pod(case, [pod]))
     unstarted = sum(job.listed.exact_gpus for job in jobs if job.listed)
     figures = {
         "allocatable": (last.allocatable, metrics["ganger_allocatable_gpus"]),
