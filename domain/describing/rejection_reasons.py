@@ -6,8 +6,9 @@ other reason shows that some node has passed them.
 """
 
 import re
+from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from ganger.domain.kube.messages import NEEDED_MEMBER, NO_NODES, NO_PLACEMENTS, UNSCHEDULABLE
 from ganger.domain.log.events import Advised, GroupAttempted, ShapeFinding
@@ -164,14 +165,28 @@ def general_words(text: str) -> frozenset[str]:
     return frozenset(word for word in text.split() if not _NUMBER_OR_NAME.search(word))
 
 
-def count_usable_nodes(message: str) -> int | None:
-    """Return how many nodes pass the selectors and taints; None if the message does not count nodes."""
+class UsableNodes(NamedTuple):
+    """How many nodes pass the selectors and taints. If this changes, the cause of a wait may have changed.
+
+    If no node passes, only `ruled_out` can show a change: the number of nodes for each of these filters.
+    """
+
+    number: int
+    ruled_out: frozenset[tuple[str, int]]
+
+
+def count_usable_nodes(message: str) -> UsableNodes | None:
+    """Return None if the message does not count nodes."""
     tried = _TRIED_NODES.search(message)
     if tried is None:
         return None
     counts = parse_reason_counts(to_kube_scheduler_format(message))
-    ruled_out = (int(count or 0) for count, text in counts if _countable_text(text) in _SELECTORS_AND_TAINTS)
-    return int(tried[1]) - sum(ruled_out)
+    ruled_out = Counter[str]()
+    for count, text in counts:
+        if (reason := _countable_text(text)) in _SELECTORS_AND_TAINTS:
+            ruled_out[reason] += int(count or 0)
+    usable = int(tried[1]) - ruled_out.total()
+    return UsableNodes(usable, frozenset(() if usable else ruled_out.items()))
 
 
 def to_kube_scheduler_format(message: str) -> str:

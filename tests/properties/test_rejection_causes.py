@@ -22,6 +22,8 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.paths import DATA, REPO
+from support.questions.creating import spec_of, thing
+from support.running.observed import added, observed
 from support.suite.rounds import rounds
 
 FILES = [
@@ -122,6 +124,31 @@ def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed)
     rows = WaitExaminer(cluster).newest_waits(RejectionFilter(), before=position, until=cluster.position)
     folded = [(each[-1], len(each), each[0].time) for each in waits.values() if each[-1].position < position]
     assert list(rows) == sorted(folded, key=lambda row: -row[0].position)
+
+
+@pytest.mark.slow
+def test_a_new_cause_is_found_while_no_node_is_usable(tmp_path):
+    def pool_node(name, pool, *, is_cordoned):
+        return node(name, labels={"pool": pool}) | {"spec": {"unschedulable": is_cordoned}}
+
+    def rejected(cordoned, minute):
+        message = (
+            f"0/3 nodes are available: {3 - cordoned} node(s) didn't match Pod's node affinity/selector, "
+            f"{cordoned} node(s) were unschedulable."
+        )
+        condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+        condition["lastTransitionTime"] = f"2026-01-01T00:{minute}:00Z"
+        return waiting | {"status": {"conditions": [condition]}}
+
+    waiting = thing("Pod", "p", spec=spec_of({"cpu": "1"}, nodeSelector={"pool": "a"}))
+    others = pool_node("n1", "b", is_cordoned=True), pool_node("n2", "b", is_cordoned=False)
+    changes = added(pool_node("n0", "a", is_cordoned=True), *others, waiting)
+    for each in (rejected(2, minute=10), pool_node("n0", "b", is_cordoned=False), rejected(1, minute=20)):
+        changes.append({"type": "MODIFIED", "object": each})
+    with observed(tmp_path, changes) as cluster:
+        first, last = ask(cluster).items
+        assert first.cause.code != last.cause.code
+        assert_is_headline(last.cause, why_at(cluster, last.gang, last.position))
 
 
 @pytest.mark.slow(one_in=3)

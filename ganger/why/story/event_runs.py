@@ -21,6 +21,7 @@ from ganger.domain.describing.event_summaries import (
     summarize_event,
 )
 from ganger.domain.describing.rejection_reasons import (
+    UsableNodes,
     attempt_likeness,
     attempt_message,
     count_usable_nodes,
@@ -238,7 +239,7 @@ class EventRun:
         return self.first.type, general_words(self.change.text), self.change.wants_no_pods
 
     @property
-    def usable_nodes(self) -> int | None:
+    def usable_nodes(self) -> UsableNodes | None:
         """Return how many nodes pass the selectors and taints in a rejection; None if that is not said."""
         if self.found is not None:
             return count_usable_nodes(attempt_message(self.found))

@@ -5,6 +5,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from itertools import islice
 from typing import Final
 
+from ganger.domain.describing.rejection_reasons import UsableNodes
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Blame
 from ganger.domain.findings.codes import Code
@@ -86,7 +87,7 @@ class PastJob:
         self._cases = PastCases(cluster)
         self._findings: dict[int, list[Finding]] = {}
         self._causes: dict[Hashable, Finding | None] = {}
-        self._usable_nodes: dict[Hashable, int | None] = {}
+        self._usable_nodes: dict[Hashable, UsableNodes | None] = {}
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
         self._followed: dict[ObjectLife, FollowedJob] = {}
