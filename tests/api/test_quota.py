@@ -61,7 +61,7 @@ def _split_tenants(objects):
     return home, found
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["after", "after-v1beta1"])
 def test_quota_route_and_page_show_usage_borrowing_and_jobs_per_queue(api, tmp_path, moment):
     _load_changes(api, tmp_path, added(*_objects("lent-no-reclaim", moment)))

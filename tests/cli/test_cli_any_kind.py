@@ -64,6 +64,7 @@ FAULTS = [
 ]
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(8, full=100), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     kinds=st.lists(KINDS, min_size=1, max_size=4, unique_by=str.lower),

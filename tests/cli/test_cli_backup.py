@@ -82,6 +82,7 @@ def test_existing_backup_is_replaced_only_by_a_complete_one(
     assert ganger("--store", "new.db", "db", "restore", "b").code == 0
 
 
+@pytest.mark.slow
 def test_killed_backup_leaves_no_target_file_and_the_next_one_cleans_up(
     memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:

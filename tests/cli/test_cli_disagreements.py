@@ -201,6 +201,7 @@ def test_disagreements_rejects_a_cluster_that_ganger_schedules(ganger: Ganger) -
     assert "has no other scheduler to compare with" in ganger.error("disagreements")
 
 
+@pytest.mark.slow
 def test_a_log_can_be_pruned_between_a_refusal_and_its_advice(ganger: Ganger, record: Advising) -> None:
     (advice,) = record.see(refused(pod("a")), pod("later"))
     record.see(refused(pod("b")))

@@ -47,7 +47,7 @@ def trace(folder):
     )
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("free", [0, 20_000])
 def test_closed_store_can_be_read_and_backed_up_on_a_full_disk(ganger, free):
     fill(ganger)
@@ -93,7 +93,7 @@ def test_lockless_reader_raises_store_locked_after_a_concurrent_write(sqlite_pat
             EventLog(reader, "default").head()
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [["plan", ".", "--workers", "1", "--chart"], ["log", "export"], ["db", "backup"]],

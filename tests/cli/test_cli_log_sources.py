@@ -173,7 +173,7 @@ def test_simulate_keeps_dates(ganger: Ganger, folder: Path, first: str, second: 
     assert f'"creationTimestamp": "{created}"' in ganger.out("get", "podgroup", "second", "-o", "json")
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [

@@ -16,6 +16,7 @@ def _items(result):
     return json.loads(result.out)["items"]
 
 
+@pytest.mark.slow
 def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, memory_cluster):
     listed = ganger("why", "-o", "json")
     assert listed.code == 1

@@ -38,7 +38,7 @@ def test_since_and_until_accept_an_age_without_a_minus_sign(
     assert "'2x' must be a position (120), a time" in said
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow
 @pytest.mark.parametrize("line", REMOTE)
 def test_since_and_until_give_the_same_output_from_server_and_store(
     ganger: Ganger, hourly: MemoryCluster, line: str

@@ -115,6 +115,7 @@ def test_diff_prints_the_same_from_server_and_store(position: str, reader: str, 
     assert ganger(*words, "--server", reader) == ganger(*words)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("about", [[], ["pg/big"], ["pod", "held"]])
 def test_timeline_prints_the_same_from_server_and_store(
     position: str, reader: str, ganger: Ganger, about: list[str]

@@ -25,6 +25,7 @@ def trace(folder: Path) -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "logged", "order"),
     [

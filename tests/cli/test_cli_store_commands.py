@@ -87,6 +87,7 @@ def test_why_prints_the_verdict_and_exits_0_only_if_scheduled(
     assert result.out.splitlines()[0].partition(": ")[0].removesuffix(", and cannot start") == verdict
 
 
+@pytest.mark.slow
 def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -258,7 +259,7 @@ def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ga
     ]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["log.jsonl", "log.jsonl.zst", "-"])
 def test_exported_log_imports_into_a_new_cluster_with_the_same_head(
     memory_cluster: MemoryCluster, ganger: Ganger, name: str

@@ -157,6 +157,7 @@ def old_events() -> Events:
     return Events(json.loads(line)["event"] for line in lines[1:])
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_log_with_a_mutated_event_is_rejected_or_readable_by_commands(
     events: Events, old_events: Events, data: st.DataObject
@@ -178,6 +179,7 @@ def window(events: Events) -> list[bytes]:
         return Path("window").read_bytes().splitlines()
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(8, full=100))
 @given(st.data())
 def test_partial_log_with_damaged_start_state_is_rejected_or_readable(
@@ -217,6 +219,7 @@ def check_import(data: st.DataObject, file: bytes, about: Event) -> None:
             assert known, (words, answer)
 
 
+@pytest.mark.slow
 def test_unmodified_fixture_log_imports_and_replays(events: Events) -> None:
     with TemporaryDirectory() as folder, chdir(folder):
         Path("log").write_bytes(file_of(events))
@@ -225,7 +228,7 @@ def test_unmodified_fixture_log_imports_and_replays(events: Events) -> None:
         assert {event["type"] for event in events} >= {"PodEvicted", "PodNominated", "CompositePodGroupAdded"}
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(9, FORMAT))
 def test_a_window_that_an_earlier_release_exported_is_replayed(number: int, tmp_path: Path) -> None:
     """Before FORMAT is raised, export a window with `log export --since` and put it beside this file."""

@@ -121,7 +121,7 @@ def assert_same_answers(ganger: Ganger, question: str, *source: str) -> None:
         assert result.err.count(" JST") == (":" in written)
 
 
-@pytest.mark.slow(one_in=13, ci_one_in=5)
+@pytest.mark.slow(ci_one_in=5)
 @pytest.mark.parametrize("question", [*QUESTIONS, "replay --until"])
 @pytest.mark.parametrize("zone", ["Asia/Tokyo"], indirect=True)
 def test_times_count_from_the_end_of_a_file(ganger: Ganger, zone: None, question: str) -> None:
@@ -139,6 +139,7 @@ def test_times_count_from_the_end_of_a_served_file(ganger: Ganger, folder: Path,
         assert not server.get("/ganger/v1/rejections?until=2026-03-02")["items"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("zone", ["Asia/Tokyo"], indirect=True)
 def test_times_count_from_the_end_of_a_file_in_python(zone: None) -> None:
     with open_cluster(INCIDENT) as cluster:

@@ -44,6 +44,7 @@ def test_whatif_shows_the_preemption_caused_by_a_high_priority_pod(
     golden("whatif-eviction", ganger("whatif", "--at", NOW, "-f", "vip.yaml").out)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["node", "node-before-its-pods-end"])
 def test_whatif_deleting_a_node_reports_its_gang_as_affected(
     memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, name: str

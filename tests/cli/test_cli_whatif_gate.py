@@ -103,7 +103,7 @@ def test_require_start_exits_2_if_the_deadline_stops_the_simulation(ask):
     assert ask([job(suspend=True)], "--require-start", "--deadline", "0").code == 1
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manifest", "change"),
     [
@@ -132,6 +132,7 @@ def test_whatif_warns_if_the_submitted_job_already_exists(ask):
     assert "  Warning      this Job exists already" in ask([job()], cluster=[*ALONE, job()]).out
 
 
+@pytest.mark.slow
 def test_remedy_for_an_existing_node_includes_its_kubectl_command(ask):
     cordoned = {**NODES[1], "spec": {"unschedulable": True}}
     assert "kubectl uncordon b" in ask([job(pods=2)], cluster=[NODES[0], cordoned, *ALONE[2:]]).out

@@ -152,6 +152,7 @@ def test_whatif_rejects_unknown_nodes_and_bad_add_nodes_options(ganger, dump, wo
     assert told in refusal(ganger, *dump(node("a")), *words.split())
 
 
+@pytest.mark.slow
 def test_replacement_of_a_drained_pod_gets_new_ephemeral_claims(memory_cluster, ganger, dump):
     fast = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}}
     fast |= {"provisioner": "example.com/disk", "volumeBindingMode": "WaitForFirstConsumer"}

@@ -59,6 +59,7 @@ def test_the_largest_shift_of_a_start_comes_first(three_in_turn: MemoryCluster, 
         assert ganger(*MORE_NODES, "--server", url) == result
 
 
+@pytest.mark.slow
 def test_another_order_shows_which_job_gains_and_which_pays(
     three_in_turn: MemoryCluster, ganger: Ganger
 ) -> None:

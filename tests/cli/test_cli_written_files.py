@@ -34,6 +34,7 @@ def kept_files() -> dict[str, bytes]:
     return {str(each): each.read_bytes() for each in Path().rglob("*~")}
 
 
+@pytest.mark.slow
 def test_export_keeps_each_other_file_once(ganger: Ganger, export: list[str]) -> None:
     ganger("log", "export", "-f", "-", "--until", "5", "short.zst", stdin=INCIDENT.decode())
     ganger("log", "export", "-f", "-", "--redact", "redacted", stdin=INCIDENT.decode())

@@ -71,6 +71,7 @@ def test_service_selects_a_read_only_server_with_auth_and_tls(folder: Path, tmp_
     assert given["allowed_hosts"] == ("ganger.ganger.svc",)
 
 
+@pytest.mark.slow
 @each_variant
 def test_each_service_account_has_the_roles_of_its_command(folder: Path) -> None:
     needs = {

@@ -37,7 +37,7 @@ def incident():
         yield cluster
 
 
-@pytest.mark.slow(one_in=7)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ask", "words"),
     [

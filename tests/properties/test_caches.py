@@ -52,7 +52,7 @@ def real_scheduler(path, _random):
     path.write_bytes(lzma.decompress((DATA / "releases/4db36eea/gpu-schedule.db.xz").read_bytes()))
 
 
-@pytest.mark.slow(one_in=4, ci_one_in=3)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("seed", "source"), list(product(range(rounds(1, full=25)), [stopped_jobs, real_scheduler]))
 )

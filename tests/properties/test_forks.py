@@ -84,6 +84,7 @@ STEPS = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(NODES, STEPS, st.data())
 def test_whatif_without_changes_finds_no_difference_and_writes_nothing(
     new_live: Callable[[], Live], nodes: list[Manifest], steps: list[Step], data: st.DataObject

@@ -151,7 +151,7 @@ def test_a_new_cause_is_found_while_no_node_is_usable(tmp_path):
         assert_is_headline(last.cause, why_at(cluster, last.gang, last.position))
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 def test_causes_in_a_file_agree_with_the_whole_answer_of_why(file):
     with ganger.open(file) as cluster:

@@ -55,7 +55,7 @@ def test_whatif_starts_the_rest_of_a_queued_job_whose_member_has_succeeded(tmp_p
     assert judge_store("", tmp_path / "week.db", truth, ["whatif"], since=0) == []
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "fault", "command", "fact"),
     [
@@ -80,7 +80,7 @@ def test_the_week_catches_a_planted_fault(tmp_path, monkeypatch, rule, fault, co
     assert fact in {each.fact for each in judge_week(3, tmp_path, [command])}
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=10)))
 def test_plan_runs_the_load_of_a_week(tmp_path, capsys, monkeypatch, seed):
     with closing(open_new_store(tmp_path / "week.db")) as store:

@@ -129,6 +129,7 @@ def _sums(group):
     return group.jobs, group.not_started, group.preemptions, group.gpu_hours, *astuple(group.wait_hours)
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(60, full=100))
 @given(_projections(), st.sampled_from(GROUPINGS), st.integers(0, 22))
 def test_groups_and_adjacent_windows_sum_to_the_report_total(projection, by, cut):

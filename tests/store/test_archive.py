@@ -67,7 +67,7 @@ def test_export_has_a_header_and_one_hashed_line_per_event(archive: bytes, log: 
     ]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @given(st.lists(any_drafts(max_size=5), max_size=5))
 def test_export_then_import_reproduces_the_same_log(new_log: NewLog, batches: list[list[Draft]]) -> None:
     log = new_log()

@@ -122,7 +122,7 @@ def test_closing_the_store_stops_notifications_and_the_feed_thread(store: Store)
     assert threading.active_count() == before
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lost", "deaf"),
     [
@@ -166,7 +166,7 @@ def test_feed_reconnects_after_lost_connection_and_misses_no_append(
     writing.close()
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_idle_change_feed_uses_little_cpu(heard: Subscriber) -> None:
     """No busy loop: most of the time is spent asleep."""
     before = time.process_time()

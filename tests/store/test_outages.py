@@ -140,7 +140,7 @@ def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store,
     assert EventLog(postgres_store, "default").head().position == 1
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow
 @pytest.mark.usefixtures("quick_checks")
 @pytest.mark.parametrize(
     ("name", "place"),

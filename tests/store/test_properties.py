@@ -114,6 +114,7 @@ def closed_store(sqlite_template: Path, tmp_path_factory: pytest.TempPathFactory
     return path
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_flipped_bit_in_sqlite_file_is_detected_or_harmless(closed_store: Path, data: st.DataObject) -> None:
     """Wherever it is: in a page's header, a record's type, an index or free space. Never a traceback."""

@@ -185,7 +185,7 @@ def test_damaged_event_retained_by_prune_fails_verify_and_backup(
         write_backup(store, io.BytesIO())
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_path: Path) -> None:
     log = EventLog(store, "default")
     log.append(drafts(5), at=1, idempotency_key="key")
@@ -203,7 +203,7 @@ def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_pa
         assert verify_log(EventLog(new, "default"), deep=True) == head
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("swept", [True, False])
 def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: bool) -> None:
     log = EventLog(store, "default")

@@ -247,7 +247,7 @@ def damage(log: EventLog, tamper: Tamper) -> None:
         tamper(connection, stream_id)
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("wrong_time", [0, 99])
 def test_a_damaged_time_moves_no_intact_event_across_a_cut(log: EventLog, wrong_time: int) -> None:
     positions = range(1, 8)

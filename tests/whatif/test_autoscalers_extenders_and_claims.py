@@ -231,6 +231,7 @@ def test_name_of_stateful_set_must_leave_room_for_a_hash(submit, length, starts)
     assert found.starts is starts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_owned", [True, False])
 def test_deleted_stateful_set_takes_only_its_own_claims_along(tmp_path, is_owned):
     manifest = stateful_set()

@@ -50,7 +50,7 @@ def test_why_applies_rack_constraint_to_future_pods_of_suspended_job():
     assert any(need in clause for each in told.findings for clause in each.clauses)
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(("minimum", "starts"), [(2, True), (3, False)])
 @pytest.mark.parametrize("api", ["scheduling.x-k8s.io/v1alpha1", VOLCANO])
 def test_min_member_of_volcano_or_coscheduling_pod_group_decides_start(submit, api, minimum, starts):
@@ -367,6 +367,7 @@ def test_the_pods_of_a_changed_deployment_count_once(submit):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("flavors", "starts"), [(["any"], False), (["any", "other"], None)])
 def test_start_is_unknown_if_deployment_pods_could_split_over_flavors(submit, flavors, starts):
     flavor, queue, local = kueue(4)
@@ -376,6 +377,7 @@ def test_start_is_unknown_if_deployment_pods_could_split_over_flavors(submit, fl
     assert submit(cluster_of(*objects), deployment(2, 4, labels={QUEUE: "main"}))[0].starts is starts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Job", "Pod"])
 def test_the_jobs_of_one_change_use_up_a_resource_quota_in_turn(submit, kind):
     quota = thing("v1", "ResourceQuota", "gpus", {"hard": {f"requests.{GPU}": "4"}})

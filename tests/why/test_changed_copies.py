@@ -105,7 +105,7 @@ SERVICE = thing(
 )
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("others", "size", "outlook", "place", "words"),
     [

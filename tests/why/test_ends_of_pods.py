@@ -122,7 +122,7 @@ ENDS = [
 ]
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(("end", "cause", "words", "cure"), ENDS)
 def test_each_command_tells_a_repeated_end(cluster, ask, end, cause, words, cure):
     job = Pair(cluster, "train")

@@ -167,6 +167,7 @@ def test_gpus_used_by_own_pods_do_not_count_as_shortage_of_gang(
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gang", [_volcano(3, worker=3), _kueue()], ids=["Volcano", "Kueue"])
 def test_unread_or_tainted_nodes_give_cannot_tell_rather_than_no_room(
     sqlite_store: Store, gang: Manifest

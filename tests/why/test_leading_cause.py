@@ -65,6 +65,7 @@ def test_expected_cause_leads_when_nodes_fail_for_different_reasons(nodes, size,
     assert leading(nodes, size) == cause
 
 
+@pytest.mark.slow
 @given(st.lists(st.sets(st.sampled_from((*TRAITS, "small")), max_size=2), min_size=1, max_size=6), st.data())
 def test_leading_cause_is_one_whose_removal_starts_the_job(nodes, data):
     """Except for a selector that selects a node which is large enough: its user wants that node."""

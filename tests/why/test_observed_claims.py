@@ -142,6 +142,7 @@ def test_whatif_schedules_job_after_deleting_pods_that_block_its_claims(
     assert found.not_judged == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("without", ["PersistentVolume", "PersistentVolumeClaim"])
 def test_whatif_reports_unread_volume_kind_even_after_adding_a_claim(tmp_path: Path, without: str) -> None:
     new = {**disk_claim("new", "disk"), "metadata": {"name": "new", "namespace": "research"}}

@@ -124,7 +124,7 @@ def test_text_output_quotes_three_newest_warnings_including_evictions(why):
     assert "<Oldest>" in why(ask, dump, "-o", "json", events=events)
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [(), ("--level", "2"), ("-o", "json")])
 def test_huge_warning_is_truncated_and_stripped_of_escape_codes(why, more):
     ask, dump, pod = waiting_pod()

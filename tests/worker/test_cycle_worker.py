@@ -350,7 +350,7 @@ def _check_concurrent_writes(at: WorkerSetup, first: list[Action], moves: list[A
     assert replay(StoredLog(at.cluster.log)).same
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_log_stays_consistent_under_any_write_between_decision_and_commit(shared_store: Store) -> None:
     """Each decision finds that somebody wrote while it was made."""
     on_a_server = shared_store.url.get_backend_name() != "sqlite"

@@ -48,7 +48,7 @@ def _search_page(api: Api, text: str) -> Page:
     return Page(reply.text)
 
 
-@pytest.mark.slow(one_in=18, ci_one_in=5)
+@pytest.mark.slow(ci_one_in=5)
 @pytest.mark.parametrize(
     ("text", "page"),
     [

@@ -115,7 +115,7 @@ def test_running_gang_page_shows_its_wait_time_and_run_time(started: Api) -> Non
         assert said in text
 
 
-@pytest.mark.slow(one_in=6, ci_one_in=6)
+@pytest.mark.slow(ci_one_in=6)
 @pytest.mark.parametrize("deleted", [False, True], ids=["kept", "deleted"])
 @pytest.mark.parametrize(
     ("a", "b", "said"),

@@ -100,7 +100,7 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
     assert {f"{root}/nodes/{key}" for key in state.node_records} <= pages.keys()
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "gang", "said"),
     [

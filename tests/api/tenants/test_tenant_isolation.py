@@ -479,7 +479,7 @@ def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, gu
         assert right.splitlines() == wrong.replace("yy", "zz").splitlines(), url
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "url", ["/ui", "/ui/find?object=pod/a", "/ui/namespaces/default/pods/a/whatif?change=delete"]
 )

@@ -92,6 +92,7 @@ _SPECS = _struct(
 _OBJECTS = _struct({"metadata": _struct(labels=_MAPS), "spec": _SPECS})
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(50, full=1000))
 @given(_OBJECTS, _OBJECTS, st.data())
 def test_undoing_all_fields_in_any_order_gives_the_old_object(before, after, data):

@@ -55,6 +55,7 @@ def test_place_picks_same_nodes_as_naive_loop(cluster: Cluster, count: int) -> N
     assert np.array_equal(usage.used, plain.used)
 
 
+@pytest.mark.slow
 @MANY
 @given(clusters(), st.lists(clusters(), min_size=1, max_size=3), st.data())
 def test_place_matches_naive_loop_for_interleaved_pod_shapes(
@@ -100,6 +101,7 @@ def test_place_matches_naive_loop_for_quantities_beyond_64_bits(cluster: Cluster
     assert placed == place_one_by_one(table.usage_for_cycle(), cluster.shape, count)
 
 
+@pytest.mark.slow
 @MANY
 @given(clusters(), profiles(), st.integers(0, 40))
 def test_place_matches_naive_loop_with_any_scoring_profile(
@@ -120,6 +122,7 @@ def test_place_matches_naive_loop_with_any_profile_beyond_64_bits(
     assert placed == place_one_by_one(table.usage_for_cycle(profile), cluster.shape, count)
 
 
+@pytest.mark.slow
 @given(clusters(), st.lists(profiles(), min_size=2, max_size=4))
 def test_cache_of_one_profile_does_not_affect_placement_with_another(
     cluster: Cluster, several: list[Profile]
@@ -166,6 +169,7 @@ def test_place_within_topology_domain_matches_naive_loop(
         assert place_pods(one, shape, count) == place_one_by_one(other, shape, count)
 
 
+@pytest.mark.slow
 @MANY
 @given(st.booleans(), st.data())
 def test_caches_of_earlier_cycles_match_fresh_table_after_changes(huge: bool, data: st.DataObject) -> None:
@@ -214,6 +218,7 @@ def cached_domain_values(usage: NodeUsage, shape: PodShape) -> list[Any]:
     return found
 
 
+@pytest.mark.slow
 @MANY
 @given(clusters(), st.integers(0, 20))
 def test_place_matches_reference_implementation(cluster: Cluster, count: int) -> None:
@@ -229,6 +234,7 @@ def test_place_matches_reference_for_quantities_beyond_64_bits(cluster: Cluster,
     assert [usage.names[row] for row in rows] == place_by_reference(cluster, count)
 
 
+@pytest.mark.slow
 @MANY
 @given(clusters())
 def test_node_filters_match_reference_implementation(cluster: Cluster) -> None:
@@ -251,7 +257,7 @@ def test_node_scores_match_reference_for_quantities_beyond_64_bits(cluster: Clus
     check_scores(cluster)
 
 
-@pytest.mark.slow(one_in=6)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "wanted"),
     [

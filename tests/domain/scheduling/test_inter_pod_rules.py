@@ -49,6 +49,7 @@ def same_evaluation(one: NodeUsage, other: NodeUsage, shape: PodShape) -> bool:
     )
 
 
+@pytest.mark.slow
 @MANY
 @given(crowded_clusters())
 def test_filters_with_inter_pod_rules_match_reference_implementation(cluster: Cluster) -> None:
@@ -116,6 +117,7 @@ def test_different_pods_placed_in_sequence_get_same_nodes_as_reference(
     assert found == [trial.node for trial in place_all_by_the_rules(pods, hosts_of(cluster))]
 
 
+@pytest.mark.slow
 @given(crowded_clusters(), st.lists(st.sampled_from(NEIGHBOURS), min_size=1, max_size=6), st.data())
 def test_forgetting_placed_pods_restores_filter_results_and_scores(
     cluster: Cluster, pods: list[Manifest], data: st.DataObject

@@ -129,6 +129,7 @@ def test_pending_pods_are_queued_as_one_entity_per_root_group(steps: list[Forest
             assert lane is Lane.GATED
 
 
+@pytest.mark.slow
 @given(forests())
 def test_group_trees_and_quorums_survive_snapshot_round_trip(steps: list[ForestStep]) -> None:
     story = MemoryLog(node("n"))

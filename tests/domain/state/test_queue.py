@@ -415,6 +415,7 @@ def test_indexed_first_due_matches_linear_search_at_any_time(
         assert queue.next_entity_to_try(now) is queue._next_entity_by_search(now)
 
 
+@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_next_due_is_earliest_time_at_which_an_entity_can_be_attempted(cluster: MemoryCluster) -> None:
     queue = copy_state(cluster.state).queue

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from random import Random
 from unittest.mock import patch
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Raw
@@ -85,6 +86,7 @@ def change_externally(cluster: MemoryCluster, random: Random) -> None:
             cluster.append(PodGroupDeleted(key=group.key, uid=group.uid))
 
 
+@pytest.mark.slow
 @given(memory_clusters(min_size=10), st.randoms(use_true_random=False))
 def test_fold_gives_same_state_with_and_without_fast_paths(cluster: MemoryCluster, random: Random) -> None:
     change_externally(cluster, random)
@@ -97,6 +99,7 @@ def test_fold_gives_same_state_with_and_without_fast_paths(cluster: MemoryCluste
         assert observable(short, event.at) == observable(long, event.at), event
 
 
+@pytest.mark.slow
 @given(memory_clusters(min_size=10), st.randoms(use_true_random=False))
 def test_queue_order_does_not_depend_on_earlier_queries(cluster: MemoryCluster, random: Random) -> None:
     change_externally(cluster, random)

@@ -24,6 +24,7 @@ from support.objects.memory_clusters import MemoryCluster
 from support.objects.strategies import default_clusters, logs
 
 
+@pytest.mark.slow
 @given(logs(min_size=8), st.data())
 def test_resuming_from_snapshot_gives_same_state_as_folding_whole_log(
     log: list[Event], data: st.DataObject
@@ -44,6 +45,7 @@ def test_folding_log_in_arbitrary_batches_gives_same_state(log: list[Event], dat
     assert encode_state(state) == encode_state(fold(State(), log))
 
 
+@pytest.mark.slow
 @given(logs(min_size=5, max_size=15))
 def test_apply_matches_fold_without_mutating_the_input_state(log: list[Event]) -> None:
     states = [State()]
@@ -54,6 +56,7 @@ def test_apply_matches_fold_without_mutating_the_input_state(log: list[Event]) -
     assert encode_state(states[-1]) == encode_state(fold(State(), log))
 
 
+@pytest.mark.slow
 @given(default_clusters(min_size=8), st.integers(0, 100))
 def test_state_restored_from_snapshot_gives_same_scheduling_decision(
     cluster: MemoryCluster, seconds: int

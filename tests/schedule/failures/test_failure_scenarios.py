@@ -166,7 +166,7 @@ def test_job_moves_to_other_nodes_after_a_node_refuses_its_pod_once(cluster_of, 
     assert [each.node for each in cluster.told(ev.NodeRefused)] == ["n0"]
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", REFUSING)
 def test_job_retries_only_node_with_backoff_and_starts_after_its_repair(cluster_of, fault):
     cluster = cluster_of(1)
@@ -209,7 +209,7 @@ def test_cordon_and_uncordon_end_the_avoidance_of_a_repaired_node(cluster_of, fa
     assert len(cluster.nodes_of(train)) == size
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [Fault.REJECTS, Fault.DENIED_LATE])
 def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cluster_of, fault):
     cluster = cluster_of(2)

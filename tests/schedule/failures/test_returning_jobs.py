@@ -174,6 +174,7 @@ def test_preemptor_rejected_by_kubelet_backs_off_between_evictions(cluster_of, s
     assert len(set(cluster.times_of(ev.PodEvicted))) <= 12
 
 
+@pytest.mark.slow
 def test_crash_looping_gang_loses_nodes_despite_long_lost_member_timeout(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_for_lost_member_us=20 * MINUTE)
     cluster.submit("red/broken", 2, crashes_after=5 * SECOND)

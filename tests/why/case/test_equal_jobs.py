@@ -68,7 +68,7 @@ def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
     assert jobs.lacks[0].startswith("5 jobs that may wait were not checked in time, and are not listed")
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", ["BestEffortFIFO", "StrictFIFO"])
 @pytest.mark.parametrize("has_free_quota", [False, True])
 def test_listing_many_kueue_jobs_builds_quota_tree_and_cycles_once_for_each_state(

@@ -92,7 +92,7 @@ HALF = ["Running", "Running", "Pending"]
 PARALLEL = {"podManagementPolicy": "Parallel"}
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("resource", "fields", "is_deadlock"),
     [

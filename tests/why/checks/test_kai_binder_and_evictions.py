@@ -108,6 +108,7 @@ def test_gpu_memory_request_is_checked_against_the_node_label(label, words):
     assert words in text if words else not text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "code", "words"),
     [

@@ -244,6 +244,7 @@ def test_reservation_findings_name_the_owning_jobs_under_ganger_schedule(sqlite_
     assert "b is reserved for Job big, which has waited" in told("small")["heldForAnother"]
 
 
+@pytest.mark.slow
 def test_nothing_is_reserved_for_a_deleted_gang(ask):
     cluster = holding()
     assert "holdsNodes" in texts(ask(cluster, "PodGroup/big"))

@@ -143,7 +143,7 @@ def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     assert "secret" not in render_why(told, level=3).plain
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("size", "headline"),
     [
@@ -158,6 +158,7 @@ def test_waiting_does_not_help_a_gang_that_needs_the_closed_node(staged, size, h
     assert not any(each.startswith("delete") for each in proved(told))
 
 
+@pytest.mark.slow
 def test_avoided_node_is_not_reported_as_lacking_pod_slots(staged):
     cluster = staged(3).submit("blue/other").break_node("n1", Fault.DENIED).submit("blue/more").run(30)
     cluster.submit("red/train", gpus=4).run(100)
@@ -275,6 +276,7 @@ def test_a_stuck_pod_leaves_a_job_stuck_only_if_no_other_node_would_do(staged, s
     assert told.outlook == outlook
 
 
+@pytest.mark.slow
 def test_no_tested_remedy_deletes_a_job_whose_pod_is_stuck(staged):
     cluster = staged(2).submit("blue/old", 2, replaces_terminating=False).break_node("n1", Fault.HANGS)
     stuck = next(each.key for each in cluster.objects.on_nodes() if each.node == "n1")
@@ -294,6 +296,7 @@ def test_a_stuck_member_that_is_not_replaced_is_the_cause(staged, seconds, statu
     assert [each.kind for each in told.would_help] == ["repairNode"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "is_told"), [(2, True), (3, False)])
 def test_stuck_member_is_reported_until_its_replacement_runs(staged, count, is_told):
     told = ask(staged(count).submit("red/train", 2).break_node("n1", Fault.DIES).run(330))
@@ -313,6 +316,7 @@ def test_simulated_cluster_reports_pod_stuck_on_unreachable_node(simulated):
 # Members that are not alike
 
 
+@pytest.mark.slow
 def test_a_head_that_does_not_fit_is_named_although_enough_workers_fit(simulated):
     workers = [pod(f"worker-{number}", gpu=1, group="g") for number in range(2)]
     cluster = GpuCluster(*nodes(2)).submit([group("g", 2), *workers, pod("head", cpu="100", group="g")])

@@ -40,7 +40,7 @@ def test_no_remedy_deletes_a_terminating_pod(seconds):
     assert not deletions(ask([running("low", 64, **KEPT), *waiting(64)], "Job/team/train", seconds))
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", [KEPT, KEPT | {"finalizers": []}], ids=["finalizer", "no finalizer"])
 @pytest.mark.parametrize(("cpu", "expected"), [(32, {"delete Pod other": True}), (64, {})])
 def test_the_resources_of_a_stuck_pod_are_not_freed(kept, cpu, expected):

@@ -34,6 +34,7 @@ def victims(operations):
     return [(each.position, [job.job for job in each.hurt]) for each in operations]
 
 
+@pytest.mark.slow
 def test_harmless_operations_are_only_counted_unless_asked_for(record):
     answer = list_changes(record.cluster)
     assert victims(answer.operations) == [(record.loss, ["Pod/default/whole"])]
@@ -68,6 +69,7 @@ def test_earlier_operation_has_the_victim_that_was_deleted_in_the_period(record)
     assert victims(list_changes(record.cluster).earlier_operations) == [(record.loss, ["Pod/default/whole"])]
 
 
+@pytest.mark.slow
 def test_one_operation_has_its_changes_and_remedies_whatever_its_age(record):
     record.wait(2 * DAY_US)
 

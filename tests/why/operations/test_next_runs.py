@@ -188,7 +188,7 @@ def install_kueue(record):
     )
 
 
-@pytest.mark.slow(one_in=24, ci_one_in=12)
+@pytest.mark.slow(ci_one_in=12)
 @pytest.mark.parametrize("kind", SAMPLES)
 def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(record, kind):
     sample = SAMPLES[kind](3, 8)
@@ -211,7 +211,7 @@ def test_only_gangs_that_no_longer_fit_are_blocked_and_equal_gangs_are_tested_on
     assert totals == {2}
 
 
-@pytest.mark.slow(one_in=3, ci_one_in=3)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("gang", [job, native_gang, tree])
 def test_a_lowered_quota_blocks_a_job_and_bare_pods(record, gang):
     record.see("ADDED", quota(24))
@@ -224,6 +224,7 @@ def test_a_lowered_quota_blocks_a_job_and_bare_pods(record, gang):
         assert "ResourceQuota" in Audience().render(run.first_remedy(SearchBudget()).phrase)
 
 
+@pytest.mark.slow
 def test_jobs_that_share_a_gang_are_tested_with_the_whole_gang(record):
     record.run([in_team(group("all", 3)), *job("a", 1, **member_of("all")), *job("b", 2, **member_of("all"))])
     record.see("DELETED", node(2))
@@ -278,6 +279,7 @@ def test_a_template_with_a_node_name_needs_that_node(record):
     assert record.blocked() == {"on-n2": {"n2"}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gang", [job, native_gang])
 def test_the_loss_of_all_nodes_is_never_taken_for_no_harm(record, gang):
     record.run(gang())
@@ -348,6 +350,7 @@ def test_only_a_run_with_the_same_scheduler_shows_that_the_scheduler_exists(reco
         assert ("schedulerName is other" in "".join(runs.unexamined)) == (last_scheduler != "other")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_retained", [True, False])
 def test_the_deletion_of_its_volume_claim_is_to_blame(record, is_retained):
     volume = thing("PersistentVolume", "disk", namespace="", spec={"capacity": {"storage": "1Gi"}})
@@ -425,7 +428,7 @@ def test_only_what_was_deleted_with_the_job_comes_back(record, companion, fields
     assert list(record.blocked()) == (["train"] if is_separate else [])
 
 
-@pytest.mark.slow(one_in=3, ci_one_in=3)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("seen", ["suspended", "admitted", "Pod"])
 def test_the_flavor_that_kueue_chose_does_not_stay(record, seen):
     install_kueue(record)

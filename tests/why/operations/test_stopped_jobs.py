@@ -151,6 +151,7 @@ def test_eviction_by_a_kubelet_belongs_to_the_pressure(played, stopping_operatio
     assert "DiskPressure" in summary
 
 
+@pytest.mark.slow
 def test_eviction_by_kueue_belongs_to_the_stop_of_the_jobs_own_queue(played, stopping_operations):
     create_queue(played)
     (queue,) = (each for each in played.dump()["items"] if each["kind"] == "ClusterQueue")
@@ -172,6 +173,7 @@ def test_stop_of_a_run_is_found_after_another_run_took_its_name(played, stopping
     assert len(stopping_operations()) == 1
 
 
+@pytest.mark.slow
 def test_only_the_time_of_the_stop_decides_whether_it_is_in_the_period(played, stopping_operations):
     job = running(played)
     for pod in job.pods.values():

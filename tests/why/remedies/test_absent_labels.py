@@ -9,7 +9,7 @@ from support.questions.asking import answer
 TRAIN = "Job/team/train"
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("selector", "others", "is_first"),
     [

@@ -79,7 +79,7 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
     assert (nodes.for_job, nodes.rivals) == (1, ("Pod/ns/other",))
 
 
-@pytest.mark.slow(one_in=8, ci_one_in=4)
+@pytest.mark.slow(ci_one_in=4)
 @pytest.mark.parametrize("number", range(8))
 def test_default_why_output_shows_a_wait_or_a_tested_remedy_within_line_limit(
     number, tmp_path, capsys, monkeypatch

@@ -72,7 +72,7 @@ def test_delete_remedy_targets_pod_not_its_kai_generated_pod_group():
     assert deletion.change == "delete Pod small-0"
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("other", "offered"),
     [

@@ -44,7 +44,7 @@ def test_a_change_goes_to_the_template_of_the_job_that_needs_it(subject):
     assert "from the template of Job reward, and submit it again, if other nodes will do (tested)" in text
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("owns_group", [False, True])
 @pytest.mark.parametrize("subject", [ROOT, "Job/team/learn", "Job/team/roll"])
 def test_a_lower_minimum_shrinks_the_job_of_that_group(subject, owns_group):

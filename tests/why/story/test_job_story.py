@@ -94,7 +94,7 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
     ]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("unread", ["", "Job"], ids=["job was read", "only its Pods were read"])
 def test_history_route_of_deleted_job_includes_all_its_pods(tmp_path, unread):
     with (

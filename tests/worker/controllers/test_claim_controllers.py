@@ -125,6 +125,7 @@ def test_controller_restarts_produce_identical_event_log() -> None:
     assert logs[0] == logs[1]
 
 
+@pytest.mark.slow
 def test_a_fork_runs_its_own_controllers(store: Store) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "s", clock=clock)
