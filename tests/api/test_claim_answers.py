@@ -21,7 +21,7 @@ SPREAD = """
 """.split()
 
 
-@pytest.mark.slow(one_in=9, ci_one_in=9)
+@pytest.mark.slow(ci_one_in=9)
 @pytest.mark.parametrize("scenario", SPREAD)
 def test_why_map_page_and_cli_agree_with_state_after_a_claim_scenario(
     api: Api,

@@ -51,7 +51,7 @@ def _listed(ganger: Ganger, *words: str) -> Any:
     return found
 
 
-@pytest.mark.slow(one_in=8)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seen", "names", "reason"),
     [

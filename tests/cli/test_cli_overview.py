@@ -73,6 +73,7 @@ def test_why_answers_from_an_exported_log_as_from_the_store(ganger, memory_clust
     assert "give it alone" in ganger.error("why", "-f", "incident.jsonl.zst", "-f", "incident.jsonl.zst")
 
 
+@pytest.mark.slow
 def test_history_story_prints_each_finding_only_once(ganger):
     story = ganger("history", "--story", "llm", "-f", str(CLUSTERS / "audit.jsonl")).out
     assert story.count("Unschedulable: ") == 1

@@ -215,7 +215,7 @@ def apply_and_run(ganger, folder, *items):
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(("goal", "services"), [("max=1d", 1), ("mean=1m", 4)])
 def test_goal_needs_nodes_for_already_running_pods_too(ganger, folder, goal, services):
     nodes = (node(f"n{each}", gpu=8) for each in range(6))

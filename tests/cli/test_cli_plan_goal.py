@@ -37,7 +37,7 @@ def test_omitted_gpu_job_makes_node_count_unknown_in_text_chart_and_json(plan, f
     ]
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(("asked", "code"), [("cpu=8,node=1", 0), ("cpu=8,gres/gpu=1,node=1", 1), ("", 1)])
 def test_never_started_slurm_job_fails_the_plan_unless_it_needs_no_gpus(ganger, folder, asked, code):
     (folder / "log").write_text(

@@ -427,6 +427,7 @@ def test_scenario_runner_filters_with_k_and_fails_if_none_is_selected(folder: Pa
     assert ganger.error("test", "none") == "error: no scenario found"
 
 
+@pytest.mark.slow
 def test_a_trace_is_simulated_into_the_store(folder: Path, ganger: Ganger, golden: Golden) -> None:
     (folder / "trace").mkdir()
     (folder / "trace" / "nodes.csv").write_text(

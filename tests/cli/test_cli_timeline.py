@@ -37,12 +37,14 @@ def _pod(name: str) -> tuple[Kind, str]:
     return POD, f"default/{name}"
 
 
+@pytest.mark.slow
 def test_timeline_of_the_cluster_matches_golden_output(
     story: MemoryCluster, ganger: Ganger, golden: Golden
 ) -> None:
     golden("timeline", ganger.out("timeline"))
 
 
+@pytest.mark.slow
 def test_timeline_of_a_gang_matches_golden_output(
     story: MemoryCluster, ganger: Ganger, golden: Golden
 ) -> None:

@@ -110,6 +110,7 @@ def test_drain_reports_a_gang_falling_below_its_min_count(ganger, dump):
     assert (job["effect"], job["waiting"]) == ("waits", 1)
 
 
+@pytest.mark.slow
 def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump):
     daemon = owned(running("agent", cpu="6"), "DaemonSet", "agent")
     waiting = [owned(pod(f"web-{n}", cpu="1")) for n in range(30)]
@@ -176,6 +177,7 @@ def test_replacement_of_a_drained_pod_gets_new_ephemeral_claims(memory_cluster, 
     assert ganger("--cluster", "two", "log", "verify").code == 0
 
 
+@pytest.mark.slow
 def test_jobs_that_differ_only_in_their_images_have_one_cause(ganger, dump):
     waiting = [pod(f"big-{n}", gpu=9) for n in range(30)]
     for n, each in enumerate(waiting):

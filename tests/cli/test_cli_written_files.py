@@ -56,6 +56,7 @@ def test_export_keeps_each_other_file_once(ganger: Ganger, export: list[str]) ->
     assert ganger("replay", "log.zst.~2~").code == 0
 
 
+@pytest.mark.slow
 def test_export_replaces_an_earlier_export_of_the_same_log(
     ganger: Ganger, memory_cluster: MemoryCluster, export: list[str]
 ) -> None:

@@ -81,7 +81,7 @@ def test_export_then_import_reproduces_the_same_log(new_log: NewLog, batches: li
     verify_log(back, deep=True)
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_large_log_imports_completely_and_reports_progress(log: EventLog, new_log: NewLog) -> None:
     for number in range(5):
         log.append([*drafts(1000, f"{number}-"), draft("shared")], at=number)

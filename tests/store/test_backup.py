@@ -100,6 +100,7 @@ def events_of(store: Store, name: str) -> list[StoredEvent]:
     return list(EventLog(store, name).read())
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(5, full=100))
 @given(st.lists(st.tuples(st.sampled_from(["a", "b"]), any_drafts(max_size=4)), max_size=6))
 def test_backup_of_a_restored_store_equals_the_original_backup(

@@ -184,6 +184,7 @@ def test_nonexistent_database_raises_store_unavailable(postgres_url: str) -> Non
         open_store(postgres_url.replace("/ganger_", "/nothing_"), create=True)
 
 
+@pytest.mark.slow
 def test_database_with_sql_ascii_encoding_is_rejected(postgres: Postgres) -> None:
     postgres.execute("CREATE DATABASE bytes TEMPLATE template0 ENCODING 'SQL_ASCII' LOCALE 'C'")
     location = postgres.location("bytes")

@@ -26,7 +26,7 @@ def split_at(items: Sequence[Draft], at: set[int]) -> list[Sequence[Draft]]:
     return [items[start:end] for start, end in pairwise(edges)]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @given(any_drafts(max_size=12), st.data())
 def test_log_has_same_events_however_appends_are_batched(
     new_log: NewLog, items: list[Draft], data: st.DataObject

@@ -180,7 +180,7 @@ def stateful_set():
     return made
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "code"), POLICIES)
 def test_quota_and_limit_range_apply_to_ephemeral_templated_and_plain_pvcs(submit, policy, code):
     ephemeral = [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": claim_of("5Gi")}}}]
@@ -207,7 +207,7 @@ def test_stateful_set_reuses_existing_pvcs_without_needing_more_quota(submit):
     assert verdict(submit(objects, stateful_set())) == (True, None)
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "starts"), [("data-a-0-1", False), ("data-a-0", False), ("data-a-1", True)])
 def test_leader_worker_set_uses_the_existing_claims_of_its_pods(submit, name, starts):
     spec = stateful_set()["spec"]
@@ -250,6 +250,7 @@ def test_deleted_stateful_set_takes_only_its_own_claims_along(tmp_path, is_owned
     assert kept == ([] if is_owned else ["default/data-a-0"])
 
 
+@pytest.mark.slow
 def test_name_of_job_set_must_leave_room_for_the_names_of_its_pods(submit):
     template = {"spec": job(2, 1)["spec"] | {"completions": 2}}
     spec = {"replicatedJobs": [{"name": "node", "template": template}]}

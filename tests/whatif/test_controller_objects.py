@@ -317,6 +317,7 @@ def test_a_field_called_metadata_can_have_any_type(submit):
     assert "spec.headGroupSpec.metadata was not checked" in submit(cluster_of(), manifest)[0].not_judged
 
 
+@pytest.mark.slow
 def test_suspended_job_with_queue_label_only_on_pods_stays_suspended(submit):
     manifest = job_with_labels("Job", {QUEUE: "main"})
     manifest["spec"]["suspend"] = True
@@ -347,6 +348,7 @@ def test_unlabeled_job_gets_workload_priority_class_named_default(submit, manife
     assert ["Kueue 0.20" in "".join(each.assumed) for each in found] == [False, name == "default"]
 
 
+@pytest.mark.slow
 def test_the_pods_of_a_cron_job_count_once(submit):
     manifest = thing(
         "batch/v1", "CronJob", "c", {"schedule": "* * * * *", "jobTemplate": {"spec": job(1, 9)["spec"]}}
@@ -357,6 +359,7 @@ def test_the_pods_of_a_cron_job_count_once(submit):
     )
 
 
+@pytest.mark.slow
 def test_the_pods_of_a_changed_deployment_count_once(submit):
     old = deployment(2, 1, uid="d")
     replica_set = owned(thing("apps/v1", "ReplicaSet", "a-1", old["spec"], uid="r"), old)

@@ -142,7 +142,7 @@ def test_each_command_tells_a_repeated_end(cluster, ask, end, cause, words, cure
     assert reported_stops(ask) == {cause: 2}
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(("end", "words", "cure"), [(end, words, cure) for end, _, words, cure in FINAL_ENDS])
 def test_an_end_that_fails_the_job_leads_the_answer(cluster, ask, end, words, cure):
     job = Pair(cluster, "train")

@@ -394,6 +394,7 @@ def test_attempt_count_is_derived_from_scheduler_events(
         assert why(cluster, kind_named("podgroup"), key).attempts == attempts
 
 
+@pytest.mark.slow
 def test_why_notes_that_kueue_does_not_retry_deactivated_workload(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("kueue/admitted-but-not-ready-in-time")) as cluster:
         told = why(cluster, kind_named("podgroup"), "default/job-train-16720")

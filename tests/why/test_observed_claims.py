@@ -152,6 +152,7 @@ def test_whatif_reports_unread_volume_kind_even_after_adding_a_claim(tmp_path: P
     assert f"Cannot tell whether {FINETUNE}" in str(render_whatif(found))
 
 
+@pytest.mark.slow
 def test_a_pod_which_was_not_read_keeps_its_devices_in_a_fork(tmp_path: Path) -> None:
     changes = [each for each in dump(THREE_FILES) if each["object"]["metadata"]["name"] != "claims-0"]
     with observed(tmp_path, changes, listed=True) as cluster:
@@ -180,6 +181,7 @@ def test_the_manifests_of_a_disagreement_have_the_claims(tmp_path: Path) -> None
     assert state.volumes.claims["default/data"].is_bound
 
 
+@pytest.mark.slow
 def test_disagreement_manifests_preserve_bound_volume_claims_of_gang(tmp_path: Path) -> None:
     changes = [each for each in dump(CLUSTER) if not each["object"]["metadata"]["name"].startswith("rerank")]
     with observed(tmp_path, changes, listed=True) as cluster:

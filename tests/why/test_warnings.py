@@ -109,6 +109,7 @@ def waiting_pod():
     return ask, dump, next(pods)
 
 
+@pytest.mark.slow
 def test_text_output_quotes_three_newest_warnings_including_evictions(why):
     ask, dump, pod = waiting_pod()
     said = [

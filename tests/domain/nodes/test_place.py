@@ -46,6 +46,7 @@ def with_host_port(manifest: Manifest) -> Manifest:
     return manifest
 
 
+@pytest.mark.slow
 @MANY
 @given(clusters(), st.integers(0, 40))
 def test_place_picks_same_nodes_as_naive_loop(cluster: Cluster, count: int) -> None:
@@ -135,6 +136,7 @@ def test_cache_of_one_profile_does_not_affect_placement_with_another(
     ]
 
 
+@pytest.mark.slow
 @MANY
 @given(
     st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from([1, 2, 4])), min_size=2, max_size=9),
@@ -246,6 +248,7 @@ def test_node_filters_match_reference_for_quantities_beyond_64_bits(cluster: Clu
     check_filters(cluster)
 
 
+@pytest.mark.slow
 @MANY
 @given(clusters())
 def test_node_scores_match_reference_implementation(cluster: Cluster) -> None:
@@ -373,6 +376,7 @@ def test_place_picks_expected_nodes_in_order_in_handwritten_cases(
     assert place_by_reference(cluster, 4) == expected
 
 
+@pytest.mark.slow
 @MANY
 @given(clusters(), st.integers(1, 12))
 def test_forgetting_placed_pods_restores_node_usage_and_feasibility(cluster: Cluster, count: int) -> None:

@@ -201,6 +201,7 @@ def test_custom_score_plugin_steers_pods_to_its_preferred_nodes(weight: int | No
     }
 
 
+@pytest.mark.slow
 @given(clusters(), st.integers(1, 9), st.integers(1, 30))
 def test_batch_placement_with_a_custom_score_equals_one_by_one_placement(
     cluster: Drawn, weight: int, count: int

@@ -184,6 +184,7 @@ def test_node_must_pass_filters_with_and_without_its_nominated_pods(
         assert evaluation.feasible[row] == (refusal is None) == fits_on_node(usage, shape, row)
 
 
+@pytest.mark.slow
 @given(
     crowded_clusters(),
     st.integers(1, 20),

@@ -34,6 +34,7 @@ def test_resuming_from_snapshot_gives_same_state_as_folding_whole_log(
     assert encode_state(fold(restored, log[cut:])) == encode_state(fold(State(), log))
 
 
+@pytest.mark.slow
 @given(logs(min_size=8), st.data())
 def test_folding_log_in_arbitrary_batches_gives_same_state(log: list[Event], data: st.DataObject) -> None:
     state = State()
@@ -66,6 +67,7 @@ def test_state_restored_from_snapshot_gives_same_scheduling_decision(
     assert decide(restored, now) == decide(cluster.state, now)
 
 
+@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_state_restored_from_snapshot_has_same_derived_indexes(cluster: MemoryCluster) -> None:
     """A snapshot is counted in bulk, a log Pod by Pod."""
@@ -94,6 +96,7 @@ def test_decide_is_deterministic_and_does_not_mutate_state(cluster: MemoryCluste
     assert decide(cluster.state, cluster.now) == first
 
 
+@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_incremental_member_and_node_indexes_match_recount_of_pods(cluster: MemoryCluster) -> None:
     state = cluster.state
@@ -122,6 +125,7 @@ def test_incremental_member_and_node_indexes_match_recount_of_pods(cluster: Memo
     assert state.absent.keys() == {each.node for each in running} - state.node_records.keys()
 
 
+@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_queue_has_entries_for_exactly_the_pending_pods_and_groups(cluster: MemoryCluster) -> None:
     state = cluster.state
@@ -134,6 +138,7 @@ def test_queue_has_entries_for_exactly_the_pending_pods_and_groups(cluster: Memo
         assert (lane is None) is (state.stage_of(each) is not PodStage.PENDING)
 
 
+@pytest.mark.slow
 @given(default_clusters(min_size=8), st.randoms(use_true_random=False))
 def test_events_applied_to_state_copy_leave_original_unchanged(
     cluster: MemoryCluster, random: Random

@@ -325,6 +325,7 @@ def test_the_device_errors_of_one_tenant_close_a_node_only_to_that_tenant(cluste
 # An eviction must pay.
 
 
+@pytest.mark.slow
 def test_the_pauses_of_a_preemptor_double_while_another_scheduler_refills_its_node(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)
@@ -350,7 +351,7 @@ def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, siz
     assert len(cluster.nodes_of(urgent)) == size
 
 
-@pytest.mark.slow(one_in=6, ci_one_in=6)
+@pytest.mark.slow(ci_one_in=6)
 @pytest.mark.parametrize("seconds", [10, 25, 40, 55, 70, 600])
 def test_temporary_binding_denial_on_all_nodes_causes_no_extra_eviction(cluster_of, seconds):
     cluster = cluster_of(6)
@@ -385,6 +386,7 @@ def test_ungrouped_pods_of_one_job_share_their_preemption_pauses(cluster_of):
     assert cluster.safety.evictions == 6
 
 
+@pytest.mark.slow
 def test_after_its_pause_a_preemptor_tries_the_refilled_node_last(cluster_of):
     cluster = cluster_of(2, evicts_others=True)
     cluster.submit("blue/old")

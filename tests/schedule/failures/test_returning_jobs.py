@@ -150,6 +150,7 @@ def test_an_evicted_pod_goes_first_in_its_namespace_but_passes_no_other_team(clu
     assert [runs(cluster, each) for each in (victim, peer)] == [True, False]
 
 
+@pytest.mark.slow
 def test_an_evicted_gang_does_not_take_the_nodes_that_another_gang_holds(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_after_us=HOUR, hold_factor_millionths=0)
     train = cluster.submit("red/train", 2)
@@ -219,6 +220,7 @@ def test_refused_binding_does_not_release_capacity_kept_for_crashed_gang(cluster
     assert not runs(cluster, small)
 
 
+@pytest.mark.slow
 def test_replacement_pod_stays_first_in_queue_after_refused_binding(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     cluster.submit("blue/short", work=HOUR)

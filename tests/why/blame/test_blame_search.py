@@ -209,7 +209,7 @@ def rollouts(*cpus):
             yield deleted(pod)
 
 
-@pytest.mark.slow(one_in=27, ci_one_in=11)
+@pytest.mark.slow(ci_one_in=11)
 @pytest.mark.parametrize("cpus", [(*each, 9) for each in product((1, 5, 7), repeat=3)], ids=str)
 def test_daemon_set_goes_back_to_its_last_size_that_leaves_room(ask, cpus):
     answer = ask(*POOL, *rollouts(*cpus), cpu=90, made=3)

@@ -118,7 +118,7 @@ def test_eviction_by_a_scale_down_of_cluster_autoscaler_gets_its_annotation(gang
     assert 'safe-to-evict: "false"' in why(ganger, dump)[2][0]
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "code", "said"),
     [

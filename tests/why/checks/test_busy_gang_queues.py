@@ -86,6 +86,7 @@ def test_raise_capability_remedy_lists_earlier_gangs_as_competitors():
     assert told.would_help[0].change == "wait: Job first is ahead of it, and needs the same quota"
 
 
+@pytest.mark.slow
 def test_waiting_is_not_advised_behind_enqueued_gang_that_fits_no_node():
     gangs = [*gang("old", 8, "Inqueue", nodeSelector={"pool": "none"}), *gang("train", 2)]
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)

@@ -192,6 +192,7 @@ def test_suspended_child_job_is_main_cause_with_proved_resume_remedy():
     assert (told.would_help[0].change, told.would_help[0].proved) == ("resume Job embed", True)
 
 
+@pytest.mark.slow
 def test_dropping_device_selector_of_dra_claim_is_a_proved_remedy(tmp_path, capsys, monkeypatch):
     ganger = Ganger(capsys, monkeypatch)
     (dump := tmp_path / "cluster.json").write_text(json.dumps({"kind": "List", **CASES["dra-mig-profile"]}))

@@ -211,7 +211,7 @@ def test_listings_name_the_holders(run_on):
     assert run_on(report(EVICTED), "why", "-A")[1].count(" stuck ") == 2
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(("arrange", "expected"), [(alone, 1), (as_victim, 1), (just_evicted, 0)])
 def test_whatif_expects_only_the_quota_of_a_fresh_eviction(run_on, tmp_path, arrange, expected):
     objects = arrange(report(EVICTED))

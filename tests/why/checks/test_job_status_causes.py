@@ -124,6 +124,7 @@ def test_an_unknown_warning_is_the_cause_unless_a_pod_is_newer():
     assert codes(answer(objects, subject))[0] == ("controller.podsNotMade", "blocks")
 
 
+@pytest.mark.slow
 def test_a_pod_beyond_its_grace_period_blocks_the_restart():
     objects, job, subject = editable_case("jobset-restart-waits-for-terminating", "JobSet")
     next(each for each in objects if each["kind"] == "Node")["metadata"]["creationTimestamp"] = (

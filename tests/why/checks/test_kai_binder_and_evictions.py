@@ -90,6 +90,7 @@ def test_eviction_finding_names_the_action_and_the_preemptor_job(action):
     )
 
 
+@pytest.mark.slow
 def test_eviction_before_the_last_start_is_not_reported():
     objects = saved("was-reclaimed")
     for group in of_kind(objects, "PodGroup"):

@@ -61,6 +61,7 @@ def test_job_above_fair_share_gets_remedies_more_quota_or_fewer_pods():
     assert any("parallelism of Job train from 3 to 2" in each for each in tested)
 
 
+@pytest.mark.slow
 def test_dra_claimed_gpus_count_against_the_queue_limit():
     told = answer(saved("dra-over-limit"), TRAIN, forks=20)
     assert any("limit of Queue research from 8 to 16" in e.change for e in told.would_help if e.proved)

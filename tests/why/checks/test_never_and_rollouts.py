@@ -136,6 +136,7 @@ def strategies(told):
     return [each.change for each in told.would_help if each.proved and each.commands]
 
 
+@pytest.mark.slow
 def test_rollout_blocked_by_resources_of_old_pods_gets_strategy_remedies():
     told = answer(rollout(3), "Deployment/team/train", forks=40)
     assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text

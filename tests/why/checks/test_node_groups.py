@@ -39,6 +39,7 @@ def test_recorded_cluster_gets_its_true_cause(why, name):
     assert_expected_answer(name, why(objects_of(name)))
 
 
+@pytest.mark.slow
 def test_unread_provisioning_request_may_still_bring_nodes(why):
     answer = why(objects_of("provreq"))
     assert answer.startswith("Job team-ml/train has not started: it needs new nodes")

@@ -58,6 +58,7 @@ def test_gang_fits_now_if_node_was_added_after_scheduler_refused_it():
     assert (told.agrees, told.cause) == (True, None)
 
 
+@pytest.mark.slow
 def test_unadmitted_volcano_gang_without_room_is_blocked_by_resources():
     told = answer(objects("volcano"), TRAIN, forks=200)
     assert codes(told)[:2] == [("scheduling.room", "blocks"), ("queue.notAdmitted", "waits")]
@@ -199,6 +200,7 @@ def test_a_job_that_was_not_read_has_started_if_all_its_pods_run():
     assert {status for _, status in codes(told)} == {"unknown"}
 
 
+@pytest.mark.slow
 def test_deleted_job_lists_cause_of_its_wait_before_its_deletion(tmp_path):
     found = report("fragmented")
     own = [each for each in of_kind(found, "Job", "Pod") if each["metadata"]["name"].startswith("tune")]

@@ -132,6 +132,7 @@ def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(sta
         assert "check which admission policy or webhook refuses its bindings" in untested(told)
 
 
+@pytest.mark.slow
 def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
     told = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
@@ -178,6 +179,7 @@ def test_refused_binding_to_only_node_is_reported_as_main_cause(staged):
     assert not any(each.startswith("delete") for each in proved(told))
 
 
+@pytest.mark.slow
 def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
     cluster = staged(3).submit("red/train", 2).break_node("n0", Fault.REJECTS)
     lost = next(each.key for each in cluster.objects.on_nodes() if each.node == "n0")
@@ -192,6 +194,7 @@ def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
 # Withheld preemptions
 
 
+@pytest.mark.slow
 def test_never_ending_pods_are_named_as_reason_for_no_reservation(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train").run(10)
     told = texts(ask(cluster))
@@ -215,6 +218,7 @@ def test_pod_warning_events_are_not_attributed_to_the_gang(staged):
     assert [Ref.parse(each).kind for each in warned] == ["Pod", "Pod"]
 
 
+@pytest.mark.slow
 def test_paused_preemption_finding_gives_end_time_of_pause(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train", priority=10).run(140)
     told = ask(cluster, level=3)
@@ -268,7 +272,7 @@ def test_stuck_terminating_pod_using_needed_node_is_main_cause(staged, fault, pr
     assert "blue" not in render_why(hidden, level=3).plain
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "outlook"), [(1, "waiting"), (2, "stuck")])
 def test_a_stuck_pod_leaves_a_job_stuck_only_if_no_other_node_would_do(staged, size, outlook):
     cluster = staged(2).submit("blue/old", replaces_terminating=False).break_node("n0", Fault.DIES).run(300)
@@ -304,6 +308,7 @@ def test_stuck_member_is_reported_until_its_replacement_runs(staged, count, is_t
     assert told.started is not is_told
 
 
+@pytest.mark.slow
 def test_simulated_cluster_reports_pod_stuck_on_unreachable_node(simulated):
     cluster = GpuCluster(*nodes(1)).submit(job("old", 8, terminationGracePeriodSeconds=3600))
     unreachable = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
@@ -335,7 +340,7 @@ def test_a_task_that_lacks_pods_is_named(simulated):
     }
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "outlook"), [(2, "waiting"), (3, "stuck")])
 def test_pod_affinity_among_members_is_reported_as_rack_topology(simulated, size, outlook):
     term = {"labelSelector": {"matchLabels": {"app": "g"}}, "topologyKey": "rack"}

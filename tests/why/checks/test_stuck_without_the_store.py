@@ -49,6 +49,7 @@ def test_the_resources_of_a_stuck_pod_are_not_freed(kept, cpu, expected):
     assert any(each.proved and each.kind == "addNodes" for each in told.would_help)
 
 
+@pytest.mark.slow
 def test_the_deletion_of_a_job_does_not_free_its_stuck_pod():
     old = batch_job("old", parallelism=2)
     pods = owned(running("old-0", 32, **KEPT), old), owned(running("old-1", 32), old)

@@ -241,6 +241,7 @@ def test_a_job_that_only_waits_or_has_a_run_is_not_blocked(record):
     assert record.blocked() == {}
 
 
+@pytest.mark.slow
 def test_the_last_run_of_a_series_counts_and_single_runs_come_last(record):
     for name, size in {"a": 3, "grew-bcdfg": 1, "grew-hjklm": 3, "less-bcdfg": 3, "less-hjklm": 1}.items():
         record.run(job(name, size))
@@ -257,6 +258,7 @@ def test_a_group_that_stays_runs_again_with_its_last_pods(record):
         assert [(run.ran_once, len(run.case.job.pods)) for run in runs.blocked] == [(False, 3)]
 
 
+@pytest.mark.slow
 def test_a_finished_job_that_still_exists_is_submitted_again(record):
     finished, *members = record.start(job())
     record.see("MODIFIED", *(each | {"status": {"phase": "Succeeded"}} for each in members))
@@ -265,6 +267,7 @@ def test_a_finished_job_that_still_exists_is_submitted_again(record):
     assert record.blocked() == {"train": {"n2"}}
 
 
+@pytest.mark.slow
 def test_jobs_that_are_named_after_their_pools_are_not_equal(record):
     for pool in ("p0", "p2"):
         record.run(job(pool, 1, nodeSelector={"pool": pool}))
@@ -272,6 +275,7 @@ def test_jobs_that_are_named_after_their_pools_are_not_equal(record):
     assert record.blocked() == {"p2": {"n2"}}
 
 
+@pytest.mark.slow
 def test_a_template_with_a_node_name_needs_that_node(record):
     for name in ("n0", "n2"):
         record.run(job(f"on-{name}", 1, nodeName=name))
@@ -288,6 +292,7 @@ def test_the_loss_of_all_nodes_is_never_taken_for_no_harm(record, gang):
         assert len(runs.blocked) + len(runs.unexamined) == 1
 
 
+@pytest.mark.slow
 def test_jobs_that_started_at_once_are_told_apart(record):
     for name, pool in {"a": "p0", "b": "p2", "c": "p0"}.items():
         made, member = job(name, 1, nodeSelector={"pool": pool})
@@ -298,6 +303,7 @@ def test_jobs_that_started_at_once_are_told_apart(record):
     assert record.blocked() == {"b": {"n2"}}
 
 
+@pytest.mark.slow
 def test_a_half_started_job_does_not_hide_the_change(record):
     record.run(job())
     record.see("DELETED", node(2))
@@ -367,6 +373,7 @@ def test_the_deletion_of_its_volume_claim_is_to_blame(record, is_retained):
     assert record.blocked() == {"train": {"data"}}
 
 
+@pytest.mark.slow
 def test_the_cause_of_a_next_run_does_not_sound_like_a_wait(record):
     record.run(job())
     daemon_set = thing("DaemonSet", "agent") | {"apiVersion": "apps/v1"}
@@ -375,6 +382,7 @@ def test_the_cause_of_a_next_run_does_not_sound_like_a_wait(record):
         assert "DaemonSets" in Audience("team").render(runs.blocked[0].cause.summary)
 
 
+@pytest.mark.slow
 def test_a_label_that_a_node_has_is_not_called_a_typo(record):
     nodes = [node(index) for index in range(3)]
     for each, pool in zip(nodes, ("train", "trains", "trains"), strict=True):
@@ -509,7 +517,7 @@ def ganger(capsys, monkeypatch, tmp_path):
     return Ganger(capsys, monkeypatch)
 
 
-@pytest.mark.slow(one_in=3, ci_one_in=3)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("change", ["--drain n1", "--delete node/n1", "-f quota.json"])
 def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_path, change):
     record.see("ADDED", quota(24))
@@ -524,7 +532,7 @@ def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_p
     assert "The next run of Job/team/pair could not start: " in result.out
 
 
-@pytest.mark.slow(one_in=8, ci_one_in=8)
+@pytest.mark.slow(ci_one_in=8)
 @pytest.mark.parametrize("gang", [native_gang, labelled_gang, tree])
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_whatif_names_the_next_run_in_a_simulated_log(ganger, tmp_path, gang, is_pruned):

@@ -106,6 +106,7 @@ def test_eviction_belongs_to_its_taint_although_that_was_lifted(played, stopping
     assert "repair:NoExecute" in summary
 
 
+@pytest.mark.slow
 def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(
     sqlite_store, played, stopping_operations
 ):
@@ -122,6 +123,7 @@ def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(
     assert "repair:NoExecute" in summary
 
 
+@pytest.mark.slow
 def test_eviction_for_a_device_belongs_to_the_rule_that_tainted_it(played, stopping_operations):
     victim = running(played).pods[0]
     spec = {"deviceSelector": {}, "taint": {"key": "repair", "effect": "NoExecute"}}
@@ -163,6 +165,7 @@ def test_eviction_by_kueue_belongs_to_the_stop_of_the_jobs_own_queue(played, sto
     assert "ClusterQueue all" in summary
 
 
+@pytest.mark.slow
 def test_stop_of_a_run_is_found_after_another_run_took_its_name(played, stopping_operations):
     job = running(played)
     job.lose_member("drained")

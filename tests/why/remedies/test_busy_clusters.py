@@ -68,6 +68,7 @@ def test_add_nodes_remedy_starts_job_or_a_rival_when_ganger_schedules(number, po
         assert has_started or set(nodes.rivals) - set(live.cluster.state.queue.entities)
 
 
+@pytest.mark.slow
 def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_path):
     with closing(open_new_store(tmp_path / "log.db")) as store:
         world = BindingWorld(EventLog(store, "scheduled"), {"a": 1})
@@ -155,6 +156,7 @@ def test_just_freed_quota_overrides_stale_kueue_message_only_briefly(recorded_da
     assert later.findings[0].code == "queue.quotaExceeded"
 
 
+@pytest.mark.slow
 def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/vision/j055"), position=1308)
     assert told.findings[0].summary.endswith("ClusterQueue vision can get 13 with borrowing")
@@ -162,6 +164,7 @@ def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
     assert told.findings[0].clauses[1] == figures
 
 
+@pytest.mark.slow
 def test_a_search_that_ends_before_the_first_raise_names_quota_and_nodes_as_not_tried():
     told = answer(BusyCluster(1, waiting=8, kueue=True).objects, "Job/vision/j009", forks=1)
     assert [each.kind for each in harmless(told)] == ["waitForJobs"]

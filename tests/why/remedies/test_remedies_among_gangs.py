@@ -182,6 +182,7 @@ def test_no_remedy_drops_node_selector_added_by_queue(store, selector, is_offere
     assert ("dropConstraint" in offered(trial, imposed={("pool", "a"), ("zone", "z")})) is is_offered
 
 
+@pytest.mark.slow
 def test_long_queue_of_rivals_changes_neither_remedies_nor_trial_count(store, monkeypatch):
     full = [each for n in range(8) for each in (node(f"n{n}", gpu=8), pod(f"busy{n}", gpu=8, node=f"n{n}"))]
     line = [each for n in range(70) for each in gang(f"rival{n}", 2)]

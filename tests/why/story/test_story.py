@@ -70,6 +70,7 @@ def member(name, **spec):
     return pod(name, cpu="1", group="g", **spec)
 
 
+@pytest.mark.slow
 def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
     world.apply(node("n", cpu="1"), group("g", 3), wait=30)
     for name in "abc":
@@ -232,6 +233,7 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     assert rows[-1] == "went from a minCount of 2 to 1"
 
 
+@pytest.mark.slow
 def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
     world.apply(node("n", cpu="3"), *(pod(each, cpu="1") for each in ("r1", "r2", "r3")), wait=1)
     world.apply(group("g", 3), member("a"), member("b"), member("c"), wait=60)

@@ -41,7 +41,7 @@ def _running_below_minimum(objects):
     return objects
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "gpus"),
     [

@@ -13,6 +13,7 @@ def is_bound(cluster, key):
     return cluster.state.pods[key].node is not None
 
 
+@pytest.mark.slow
 def test_node_holds_rotate_among_namespaces_despite_older_backlog():
     cluster = GpuCluster(*nodes(1), **QUICK)
     cluster.submit(*(job(f"sweep-{n}", 8, runs=100, namespace="busy") for n in range(8))).run(150)
@@ -21,6 +22,7 @@ def test_node_holds_rotate_among_namespaces_despite_older_backlog():
     assert not is_bound(cluster, "busy/sweep-4")
 
 
+@pytest.mark.slow
 def test_fair_order_ignores_gpu_usage_of_namespace_in_other_node_pool():
     cluster = GpuCluster(*nodes(2, prefix="t", pool="t"), *nodes(2, prefix="h", pool="h"), holdAfter="never")
     in_t, in_h = ({"nodeSelector": {"pool": pool}} for pool in "th")
