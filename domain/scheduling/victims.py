@@ -99,7 +99,7 @@ def pod_or_group_subject_of(state: State, unit: DisruptionUnit) -> str:
 
 def budget_allowances(state: State) -> Allowances:
     """Each PodDisruptionBudget that preemption respects, with the disruptions that it still allows."""
-    counts_empty = state.observed is not None and state.observed.version.preemption_respects_empty_selector
+    counts_empty = state.kubernetes_version.preemption_respects_empty_selector
     budgets = (each for each in state.budgets.values() if each.selector or counts_empty)
     return [(budget, allowed_disruptions(budget, state.pods)) for budget in budgets]
 

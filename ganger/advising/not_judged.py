@@ -163,6 +163,6 @@ def may_choose_other_victims(state: State, preemptors: Iterable[Group | None]) -
 
     None stands for a single Pod. kube-scheduler also sees the gangs of other systems as single Pods.
     """
-    if state.observed is None or state.schedules or not state.observed.version.may_rank_nodes_by_victims:
+    if state.schedules or not state.kubernetes_version.may_rank_nodes_by_victims:
         return False
     return any(group is not None and not group.foreign for group in preemptors)

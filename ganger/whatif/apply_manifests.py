@@ -177,8 +177,8 @@ def _apply_read_only_kind(
         raise_if_invalid(
             manifest, cron_time_zone_faults(manifest, {} if existing is None else existing.manifest)
         )
-    if declared.name == "Deployment.apps" and state.observed is not None and not is_accepted:
-        raise_if_invalid(manifest, deployment_version_faults(manifest, state.observed.version))
+    if declared.name == "Deployment.apps" and not is_accepted:
+        raise_if_invalid(manifest, deployment_version_faults(manifest, state.kubernetes_version))
     minor = 0 if state.observed is None else state.observed.minor
     wanted, warnings = (
         (manifest, [])
