@@ -76,11 +76,10 @@ def take_snapshot(store, name: str) -> int:
     """Save a snapshot of the newest State of a cluster; its position."""
     cluster = own("worker.cluster:Cluster").open(store, name, clock=own("worker.clocks:SystemClock")())
     head = cluster.log.head()
-    form, encode = (
-        own(f"domain.state.snapshots.codec:{each}", "domain.state") for each in ("FORMAT", "encode_state")
-    )
+    codec = own("domain.state.snapshots.codec:", "domain.state")
+    form = getattr(codec, "SNAPSHOT_FORMAT", codec.FORMAT)  # up to 0.5.0, the two were one number
     own("store.snapshots:Snapshots")(store, name, format=form).save(
-        head.position, head.hash, encode(cluster.state)
+        head.position, head.hash, codec.encode_state(cluster.state)
     )
     return head.position
 
@@ -141,6 +140,9 @@ def main() -> None:
     lines = [line for name, head in heads.items() for line in questions(name, head)]
     lines += [f"replay {name}.jsonl.zst -o json" for name in files]
     answers = {line: ganger(line) for line in lines}
+    for name in names:
+        _, replayed = answers[f"--cluster {name} replay -o json"]
+        assert json.loads(replayed)["snapshots"], f"the release does not use the snapshot of {name}"
     rows = (
         json.dumps({"ask": line, "code": code, "json": json.loads(out)})
         for line, (code, out) in answers.items()
