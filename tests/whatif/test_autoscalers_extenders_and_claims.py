@@ -139,13 +139,29 @@ def test_start_is_unknown_if_only_a_scheduler_extender_resource_is_lacking(
     submit, scheduler, sign, gpus, starts
 ):
     spec = with_memory(job(1, 1, schedulerName="plugins"))["spec"]["template"]["spec"]
-    objects = cluster_of(running(sign, spec if sign == "user" else None))
+    objects = cluster_of(running(sign, spec) if sign == "user" else running(sign, namespace="kube-system"))
     (found,) = submit(objects, with_memory(job(1, gpus, schedulerName=scheduler)))
     assert (found.starts, "extender" in found.not_judged) == (starts, starts is None)
 
 
+@pytest.mark.parametrize(
+    ("name", "labels", "starts"),
+    [
+        pytest.param("hami-scheduler-notes", {}, False, id="a name alone"),
+        pytest.param(
+            "gpu-hami-scheduler-1", {"app.kubernetes.io/component": "hami-scheduler"}, None, id="chart"
+        ),
+    ],
+)
+def test_a_pod_is_a_sign_of_hami_only_if_it_was_installed_as_such(submit, name, labels, starts):
+    (found,) = submit(cluster_of(running(name, labels=labels)), with_memory(job(1, 1)))
+    assert found.starts is starts
+
+
 def test_extender_resource_is_not_blamed_when_gpus_are_lacking(submit):
-    (found,) = submit(cluster_of(running("hami-device-plugin-1")), with_memory(job(1, 9)))
+    (found,) = submit(
+        cluster_of(running("hami-device-plugin-1", namespace="kube-system")), with_memory(job(1, 9))
+    )
     assert found.starts is False
     assert found.would_help
     assert MEMORY not in str((found.findings, found.would_help))

@@ -1,7 +1,4 @@
-"""The signs of Cluster Autoscaler and Karpenter on nodes, Pods and Events.
-
-Any user can name a Pod after an autoscaler, so a name alone is no sign. Source: the Helm charts of both.
-"""
+"""The signs of Cluster Autoscaler and Karpenter on nodes, Pods and Events."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -10,6 +7,7 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.add_on_pods import is_add_on_pod
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -20,10 +18,6 @@ from ganger.domain.workloads.reporters.karpenter import KARPENTER
 
 _SIGNS: Final = {CLUSTER_AUTOSCALER: "cluster-autoscaler|ClusterAutoscaler", KARPENTER: "karpenter"}
 _PROGRAM: Final = re.compile("cluster-autoscaler|karpenter")
-_APP_LABELS: Final = ("app.kubernetes.io/name", "app", "k8s-app")
-_CLOUD_PREFIX: Final = re.compile("^(?:aws|azure|clusterapi|gce|magnum)-")
-"""The chart of Cluster Autoscaler begins the application's name with the cloud provider."""
-_SYSTEM_PRIORITY: Final = 2_000_000_000
 
 
 @once_per_state
@@ -42,7 +36,7 @@ def autoscalers_with_signs(state: State) -> tuple[str, ...]:
 
 
 def is_autoscaler_pod(pod: Pod) -> bool:
-    return _is_installed_autoscaler(pod.name, pod.namespace, pod.labels, pod.spec.priority)
+    return is_add_on_pod(_PROGRAM, pod.name, pod.namespace, pod.labels, pod.spec.priority)
 
 
 def autoscaler_marks(manifest: Mapping[str, Any]) -> list[str]:
@@ -53,22 +47,11 @@ def autoscaler_marks(manifest: Mapping[str, Any]) -> list[str]:
     if manifest["kind"] == POD.name:
         hints = [key for key in labels if key.startswith("(")]
         namespace = metadata.get("namespace", "")
-        if _is_installed_autoscaler(metadata["name"], namespace, labels.items(), spec.get("priority") or 0):
+        if is_add_on_pod(_PROGRAM, metadata["name"], namespace, labels.items(), spec.get("priority") or 0):
             hints.append(metadata["name"])
     else:
         hints = _key_prefixes([*labels, *(each.get("key", "") for each in spec.get("taints") or ())])
     return [f"({found[0]})" for sign in _SIGNS.values() if (found := re.search(sign, "\n".join(hints)))]
-
-
-def _is_installed_autoscaler(
-    name: str, namespace: str, labels: Iterable[tuple[str, str]], priority: int
-) -> bool:
-    """Whether a Pod has an autoscaler's name, and also its namespace, its priority or its label."""
-    if (program := _PROGRAM.search(name)) is None:
-        return False
-    if namespace in ("kube-system", program[0]) or priority >= _SYSTEM_PRIORITY:
-        return True
-    return any(key in _APP_LABELS and _CLOUD_PREFIX.sub("", value) == program[0] for key, value in labels)
 
 
 def _key_prefixes(keys: Iterable[str]) -> list[str]:

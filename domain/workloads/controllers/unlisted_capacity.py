@@ -2,15 +2,19 @@
 
 import re
 from collections.abc import Iterable
+from typing import Final
 
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.kube.gpu_names import HAMI_RESOURCES
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.add_on_pods import is_add_on_pod
 from ganger.domain.workloads.controllers.node_pools import ANY_NUMBER
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
+
+_HAMI_PROGRAMS: Final = re.compile("hami-(?:scheduler|device-plugin)")
 
 
 def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
@@ -19,7 +23,7 @@ def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
     Pods of any scheduler count as evidence, since a webhook can redirect a new Pod to that scheduler.
     """
     used = {name for _, name in scheduler_resource_pairs(state)}
-    if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _program_name_hints(state)):
+    if _has_signs_of_hami(state):
         used.update(HAMI_RESOURCES)
     unlisted = used.intersection(asked) - allocatable_resource_names(state)
     return sorted(
@@ -50,14 +54,13 @@ def scheduler_resource_pairs(state: State) -> frozenset[tuple[str, str]]:
 
 
 @once_per_state
-def _program_name_hints(state: State) -> frozenset[str]:
-    """Collect strings that may reveal installed add-ons, such as a GPU extender.
-
-    They are node label and taint keys, Pod and scheduler names, and the sources of Events.
-    """
-    nodes = map(state.nodes.facts, state.nodes.names())
-    return frozenset().union(
-        (key for node in nodes for key in (*node.labels, *(each.key for each in node.taints))),
-        (word for pod in state.bound_pods() for word in (pod.name, pod.spec.scheduler)),
-        (each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT)),
-    )
+def _has_signs_of_hami(state: State) -> bool:
+    """Whether HAMi's own Pods run, or whether it has scheduled a Pod or written an Event."""
+    pods = list(state.bound_pods())
+    if any(
+        is_add_on_pod(_HAMI_PROGRAMS, pod.name, pod.namespace, pod.labels, pod.spec.priority) for pod in pods
+    ):
+        return True
+    programs = {pod.spec.scheduler for pod in pods}
+    programs.update(each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT))
+    return any(map(_HAMI_PROGRAMS.match, programs))
