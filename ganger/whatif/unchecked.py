@@ -33,7 +33,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.runner import findings_of
-from ganger.why.checks.scheduling.autoscaler import is_lack_of_nodes
+from ganger.why.checks.scheduling.autoscaler_outlook import is_lack_of_nodes
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 from ganger.worker.batch import RequestOutcome
 

@@ -24,8 +24,9 @@ def names_cause(case: Case, said: Quoted | None) -> bool:
     Any other word may be a cause, since ganger cannot know the words of each program.
     """
     from ganger.domain.workloads.gang_systems.registry import is_vague_message
+    from ganger.domain.workloads.reporters.cluster_autoscaler import has_reason
 
-    if said is None or is_vague_message(said.message):
+    if said is None or is_vague_message(said.message) or not has_reason(said.message):
         return False
     job = case.job
     words = set(_WORD.findall(said.message.lower())) - _WORDS_WITHOUT_CAUSE

@@ -78,7 +78,7 @@ def findings_of(case: Case) -> list[Finding]:
 
 
 def _with_autoscaler(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
-    from ganger.why.checks.scheduling.autoscaler import with_autoscaler_in_mind
+    from ganger.why.checks.scheduling.autoscaler_outlook import with_autoscaler_in_mind
 
     system = case.unit and case.unit.reported.gang_system
     if system and system.system == "Volcano":

@@ -32,6 +32,7 @@ def named(objects, name):
 
 def test_general_words_and_own_names_are_no_cause():
     without = ["", KAI_DEFAULT, "Node-Pool 'a': \nUnable to schedule podgroup.", "Pod lab/fit has failed."]
+    without.append("pod didn't trigger scale-up:")
     causes = [f"{KAI_DEFAULT}group.\nNot enough GPUs", "failed to create pod: forbidden", "配额不足"]
     quotes = [Quoted(by="a", reason="Failed", message=each, since=0, last=0) for each in without + causes]
     with case_of(saved("kai-no-reason"), FIT) as case:
