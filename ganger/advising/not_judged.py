@@ -19,6 +19,7 @@ from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
+    from ganger.domain.workloads.jobs.job_view import JobView
 
 VOLUMES: Final = CauseKind.VOLUMES.value
 RESOURCE_CLAIMS: Final = CauseKind.RESOURCE_CLAIMS.value
@@ -163,6 +164,22 @@ def may_choose_other_victims(state: State, preemptors: Iterable[Group | None]) -
 
     None stands for a single Pod. kube-scheduler also sees the gangs of other systems as single Pods.
     """
-    if state.schedules or not state.kubernetes_version.may_rank_nodes_by_victims:
-        return False
-    return any(group is not None and not group.foreign for group in preemptors)
+    has_native_group = any(group is not None and not group.foreign for group in preemptors)
+    return has_native_group and _may_rank_nodes_by_victims(state)
+
+
+def may_have_other_victims(state: State, job: "JobView") -> bool:
+    """Return the same for a job, whose controller may not have created its PodGroup yet."""
+    from ganger.domain.workloads.jobs.job_pod_group import uses_spec_scheduling
+
+    if job.groups or not _may_rank_nodes_by_victims(state):
+        return may_choose_other_victims(state, job.groups)
+    batch_jobs = (part.manifest or {} for part in job.parts if part.ref.kind == "Job")
+    pod_specs = ((role.template or {}).get("spec") or {} for role in job.missing)
+    return any(map(uses_spec_scheduling, batch_jobs)) or any(
+        spec.get("schedulingGroup") for spec in pod_specs
+    )
+
+
+def _may_rank_nodes_by_victims(state: State) -> bool:
+    return not state.schedules and state.kubernetes_version.may_rank_nodes_by_victims

@@ -54,6 +54,24 @@ def whatif(ganger, cluster, change):
 
 
 HIGH = {"priorityClassName": "high", "priority": 100}
+GANG_POLICY = {"schedulingPolicy": {"gang": {}}}
+
+
+def job_without_pods(**spec):
+    template = {"spec": build.pod("train", gpu=8, restartPolicy="Never", **HIGH)["spec"]}
+    spec |= {"parallelism": 2, "completions": 2, "completionMode": "Indexed", "template": template}
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "train"}, "spec": spec}
+
+
+@pytest.mark.parametrize(
+    ("minor", "spec", "is_assumed"),
+    [(38, {"scheduling": GANG_POLICY}, True), (37, {"scheduling": GANG_POLICY}, False), (38, {}, False)],
+)
+def test_the_victims_of_a_group_that_does_not_exist_yet_are_an_assumption(ganger, minor, spec, is_assumed):
+    objects = save("all.json", [*full_cluster(minor), job_without_pods(suspend=True, **spec)])
+    findings = json.loads(ganger("why", "job/train", "-f", objects, "-o", "json").out)["findings"]
+    (room,) = (each for each in findings if each["code"] == "scheduling.roomByPreemption")
+    assert (OTHER_VICTIMS in room["text"]) is is_assumed
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import may_choose_other_victims
+from ganger.advising.not_judged import may_have_other_victims
 from ganger.domain.creation.containers import containers_of
 from ganger.domain.findings.commands import kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
@@ -67,7 +67,7 @@ def with_victims_clause(
 
     `are_examples` adds "such as", for a scheduler that preempts Pod by Pod and may pick other victims.
     """
-    if not jobs and may_choose_other_victims(case.state, case.job.groups):
+    if not jobs and may_have_other_victims(case.state, case.job):
         are_examples = True
     victims = (case.state.pods[key] for key in remedy.evicts if key in case.state.pods)
     if not (jobs := jobs or _distinct_owning_jobs(case, victims)):

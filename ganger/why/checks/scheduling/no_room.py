@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import ASSUMED_VICTIMS, may_choose_other_victims
+from ganger.advising.not_judged import ASSUMED_VICTIMS, may_have_other_victims
 from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
@@ -96,7 +96,7 @@ class PodsDoNotFitCheck(Check):
             lower = f"it fits after evicting {count_noun(len(victims), 'Pod')}{which}"
             awaited = "its victims have not ended yet" if analysis.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
-            if victims and not analysis.awaited and may_choose_other_victims(case.state, case.job.groups):
+            if victims and not analysis.awaited and may_have_other_victims(case.state, case.job):
                 clauses = (*clauses, (ASSUMED_VICTIMS,))
         if (
             (system := unit.reported.gang_system) is not None

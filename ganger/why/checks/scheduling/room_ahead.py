@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import (
     ASSUMED_VICTIMS,
     UNREAD_PODS,
-    may_choose_other_victims,
+    may_have_other_victims,
     unmodelled_factors_clause,
 )
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
@@ -130,7 +130,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
         yield _fits_finding(case, plan, opinion, dry_run)
     elif victims := opinion.decision.attempt.victims:
         finding = _room_by_preemption_finding(len(victims), status, dry_run)
-        if may_choose_other_victims(case.state, case.job.groups):
+        if may_have_other_victims(case.state, case.job):
             finding = replace(finding, clauses=(*finding.clauses, (ASSUMED_VICTIMS,)))
         yield finding
     else:
