@@ -17,6 +17,7 @@ from ganger.domain.findings.phrase import refs_in
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import Horizon, NodeShortage, NodesWithTrait, ShortageRow, Unit
 from ganger.domain.findings.shortage_words import MAX_TRAITS
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import SelectorTerm
 from ganger.domain.kube.pod_shape import PodShape
@@ -61,6 +62,7 @@ def obstacles_of(case: Case, concluded: Conclusions) -> Obstacles:
         else:
             named.add(cause)
             named.update(f"{finding.code}: {kind}" for kind in _kinds_in_finding(finding, concluded))
+            named.update(f"{finding.code}: {kind}" for kind in _kinds_of_failing_daemons(case, finding))
         if isinstance(finding.shortage, NodeShortage):
             hidden.update(f"{finding.code}: {kind}" for kind in _kinds_behind(finding.shortage))
     return Obstacles(frozenset(named), frozenset(named | hidden))
@@ -91,6 +93,16 @@ def _kinds_in_finding(finding: Finding, concluded: Conclusions) -> Iterator[str]
         yield from _kinds_in_quota_shortage(finding.shortage)
     elif finding.stage is Stage.SCHEDULING:
         yield from (each.reason for refused in concluded.analysis.refused for each in refused.shape.nodes)
+
+
+def _kinds_of_failing_daemons(case: Case, finding: Finding) -> Iterator[str]:
+    """Yield the steps that point to a Pod on which the job's startup depends. No clause names that Pod."""
+    if finding.stage is not Stage.STARTUP:
+        return
+    own = {pod.key for pod in case.job.pods}
+    for remedy in finding.remedies:
+        if any(ref.kind == POD.name and ref.key not in own for ref in refs_in([remedy.phrase])):
+            yield f"{remedy.kind} for another Pod"
 
 
 def _kinds_in_node_shortage(shortage: NodeShortage) -> Iterator[str]:

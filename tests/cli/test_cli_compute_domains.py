@@ -42,3 +42,10 @@ def test_store_and_server_both_cannot_tell(memory_cluster, ganger, folder):
         for source in ((), ("--server", url)):
             told = ganger("whatif", "-f", "job.yaml", "--require-start", *source)
             assert (told.code, "the skipped ComputeDomain weave" in told.out) == (2, True), told
+
+
+@pytest.mark.slow
+def test_reproduction_still_points_to_the_daemon(ganger, folder):
+    (folder / "all.yaml").write_text(yaml.safe_dump_all(report("domain-daemon-crashes", SAVED / "evidence")))
+    (folder / "few.yaml").write_text(ganger("reproduce", "pod/ring", "-n", "lab", "-f", "all.yaml").out)
+    assert "kubectl logs fabric-q7x2m-5872c" in ganger("why", "pod/ring", "-n", "lab", "-f", "few.yaml").out
