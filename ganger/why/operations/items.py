@@ -18,6 +18,8 @@ class JobHarm(enum.StrEnum):
     CANNOT_START = "cannotStart"
     """It cannot start at the end of the period."""
     STOPPED = "stopped"
+    DELETED = "deleted"
+    """It waited or ran when its namespace was deleted."""
     COULD_NOT_START = "couldNotStart"
     """It could not start at an earlier time in the period."""
     NEXT_RUN = "nextRunCannotStart"
@@ -33,7 +35,7 @@ class HurtJob(ChangesPart, frozen=True, kw_only=True):
     harm: JobHarm
     """How the job was hurt."""
     at: LogMoment
-    """The moment of the stop, or the moment at which the job was tested."""
+    """The moment of the stop or the deletion, or the moment at which the job was tested."""
     cause: str
     """The stop or the main cause, in the words of `why`."""
     remedy: HelpfulChange | None = None

@@ -23,6 +23,7 @@ from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.blame.operations import operations_since
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
+from ganger.why.operations.deleted_jobs import deleted_jobs
 from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperation
 from ganger.why.operations.next_runs import blocked_next_runs
 from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
@@ -146,6 +147,7 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
         return
     rows = [row for row in projection.jobs if search.sees(row.ref.subject)]
     yield from stopped_jobs(period, rows, operations, search)
+    yield from deleted_jobs(period, rows, operations, search)
     yield from _next_runs(period, rows, search)
     yield from stuck.earlier(rows)
 

@@ -83,7 +83,7 @@ def equal_past_jobs(
             continue
         last, likeness = _last_start_among(case, names)
         runs = [row for each in names for row in each.rows]
-        if last is not None and not any(_is_under_way(case, row) for row in runs):
+        if last is not None and not any(is_under_way(case, row) for row in runs):
             ran_once = series.kind not in JOB_CREATOR_KINDS and len(runs) == 1
             equal[series.namespace, likeness].append(PastJob(last.ref, last, ran_once))
     kept = (jobs for jobs in equal.values() if not is_namespace_gone(case, jobs[0].ref.namespace))
@@ -126,7 +126,7 @@ def _order_of(row: JobRow) -> tuple[int, int]:
     return row.created, first_position_of(row)
 
 
-def _is_under_way(case: Case, row: JobRow) -> bool:
+def is_under_way(case: Case, row: JobRow) -> bool:
     """Return whether a run waits or runs at the moment of `case`. Its row also knows later times."""
     if row.ended is not None and row.ended < case.now:
         return False

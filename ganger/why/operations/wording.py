@@ -15,6 +15,7 @@ _MOST_NAMES: Final = 6
 _HARM_SENTENCES: Final = {
     JobHarm.CANNOT_START: ("{} cannot start", "{} cannot start"),
     JobHarm.STOPPED: ("{} was stopped", "{} were stopped"),
+    JobHarm.DELETED: ("{} was deleted before it ended", "{} were deleted before they ended"),
     JobHarm.COULD_NOT_START: ("{} could not start for a time", "{} could not start for a time"),
     JobHarm.NEXT_RUN: ("the next run of {} cannot start", "the next runs of {} cannot start"),
     JobHarm.IF_SUBMITTED_AGAIN: ("{} cannot start if submitted again", "{} cannot start if submitted again"),
