@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.describing.change_words import describe_action, describe_field, field_name
-from ganger.domain.describing.operations import OutageStage, grouped, outage_stage
+from ganger.domain.describing.operations import OutageStage, grouped, is_namespace_deletion, outage_stage
 from ganger.domain.describing.recoveries import is_worsening
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, Operation
 from ganger.domain.findings.phrase import Phrase, Private, Ref, RefList
@@ -36,13 +36,17 @@ def describe_operation(operation: Operation, *, names_job: bool = True) -> Phras
         return named if names_job else (differences,)
     if outage_stage(first):
         predicate = _describe_outage(operation, len(refs))
+    elif is_namespace_deletion(first):
+        ends = [each for each in operation.changes if each.action is Action.DELETED]
+        reached_by_all = ends[0] if len(ends) == len(refs) else first
+        predicate = _join_predicates([describe_action(reached_by_all)], len(refs))
     else:
         predicate = _join_predicates(_describe_writes(operation.changes), len(refs))
     if first.kind == SCHEDULER_CONFIGURATION:
         return (f"the scheduler's configuration {predicate}",)
     if first.kind == "Node":
         return (_describe_nodes(operation.changes, predicate),)
-    is_whole = first.action in (Action.CREATED, Action.DELETED)
+    is_whole = first.action in (Action.CREATED, Action.DELETED) or is_namespace_deletion(first)
     vague = predicate if is_whole else {Action.GREW: "grew"}.get(first.action, "changed")
     return (first.ref if len(refs) == 1 else RefList(refs), " ", Private(first.ref, predicate, vague))
 
@@ -54,7 +58,7 @@ def describe_change(change: Change) -> Phrase:
 def unnamed_changes(operation: Operation) -> list[Change]:
     """Return the changes whose field or values the words of `operation` leave out."""
     first = operation.changes[0]
-    if first.action is not Action.UPDATED or outage_stage(first):
+    if first.action is not Action.UPDATED or outage_stage(first) or is_namespace_deletion(first):
         return []
     named = _describe_writes(operation.changes)
     return [each for each in operation.changes if describe_action(each) not in named]

@@ -1,6 +1,7 @@
 """Joins changes into operations: what a person would call one change.
 
-1. Join what happened to one object: the fields of one write, or the stages of a node's outage.
+1. Join what happened to one object: the fields of one write, or the stages of a node's outage or of a
+   namespace's deletion.
 2. Join these steps if they are equal, and of like objects.
 3. Join the results that give the same labels many different values, such as each node's rack.
 """
@@ -13,7 +14,7 @@ from functools import lru_cache
 from typing import Final, TypeVar
 
 from ganger.domain.describing.recoveries import PAUSE_US, READY, is_worsening
-from ganger.domain.findings.changes import Action, Change, FieldChange, ListItem, Operation
+from ganger.domain.findings.changes import DELETION_MARK, Action, Change, FieldChange, ListItem, Operation
 from ganger.domain.kube.taints import AUTOSCALER_TAINTS, NOT_READY_TAINTS
 from ganger.domain.kube.times import SECOND
 
@@ -74,7 +75,7 @@ def join_changes(changes: Iterable[Change]) -> list[Operation]:
     """Return the operations, the oldest first. Each change is in exactly one.
 
     For a label, only the new value must be equal; for a node's memory and disk, only the direction. A change
-    by an unknown writer goes with the last equal change. Only the stages of one node's outage may be more
+    by an unknown writer goes with the last equal change. Only the stages of an outage or deletion may be more
     than `PAUSE_US` apart. An operation is taken back when all its changes are.
     """
     by_object = grouped(sorted(changes, key=_position), lambda change: (change.kind, change.ref))
@@ -102,7 +103,10 @@ def _first_position(joined: _Joined) -> int:
 def _steps_of(of_object: Sequence[Change]) -> Iterator[_Joined]:
     for outage in _outages(filter(outage_stage, of_object)):
         yield _Joined(outage, outage[0].writer)
-    for written in grouped((each for each in of_object if not outage_stage(each)), _write_of):
+    for deletion in _deletions(filter(is_namespace_deletion, of_object)):
+        yield _Joined(deletion, deletion[0].writer)
+    others = (each for each in of_object if not (outage_stage(each) or is_namespace_deletion(each)))
+    for written in grouped(others, _write_of):
         writers = [each.writer for each in written if each.writer]
         if len(set(writers)) == 1:  # a field that was removed has no known writer
             yield _Joined(written, writers[0])
@@ -114,6 +118,26 @@ def _write_of(change: Change) -> Hashable:
     """Return a key for the fields that were written together. After a gap, an event has unrelated fields."""
     part = change.fields[0].path[:2] if change.action is Action.UPDATED else None
     return change.position, change.action, part, _is_note(change)
+
+
+def is_namespace_deletion(change: Change) -> bool:
+    """Whether a change marks a namespace for deletion, or ends that deletion."""
+    if change.kind != "Namespace":
+        return False
+    is_mark = any(field.path == DELETION_MARK and field.after for field in change.fields)
+    return is_mark or change.action is Action.DELETED
+
+
+def _deletions(stages: Iterable[Change]) -> list[list[Change]]:
+    """Join each end of one namespace to the mark before it."""
+    deletions: list[list[Change]] = []
+    for change in stages:
+        follows_mark = deletions and deletions[-1][-1].action is Action.UPDATED
+        if change.action is Action.DELETED and follows_mark and change.at - deletions[-1][0].at <= LONGEST_US:
+            deletions[-1].append(change)
+        else:
+            deletions.append([change])
+    return deletions
 
 
 def outage_stage(change: Change) -> OutageStage | None:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Action, Change, FieldChange, FieldPath, ListItem
+from ganger.domain.findings.changes import DELETION_MARK, Action, Change, FieldChange, FieldPath, ListItem
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND
 
@@ -43,6 +43,8 @@ def with_recoveries_applied(of_object: Sequence[Change]) -> list[Change]:
             )
             is_expected |= change.at - ended.at <= PAUSE_US and ended.fields[0].before == field.after
         del earlier[lasting:]
+        if field.path == DELETION_MARK and field.after is None:
+            continue  # no object loses its mark: this is a new object of the same name
         if not (is_expected and _is_improvement(field)):
             earlier.append(len(changes))
             changes.append(change)

@@ -17,6 +17,7 @@ class ListItem(NamedTuple):
 
 
 FieldPath: TypeAlias = tuple[str | ListItem, ...]
+DELETION_MARK: FieldPath = ("metadata", "deletionTimestamp")
 
 
 class FieldChange(msgspec.Struct, frozen=True):

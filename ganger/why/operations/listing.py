@@ -47,7 +47,7 @@ class _Account:
 
     def is_in(self, period: Period) -> bool:
         """A drain belongs to its cordon, so an operation lasts until the last stop that it has caused."""
-        has_stopped = any(harm is JobHarm.STOPPED for _, harm in self.victims)
+        has_stopped = any(harm in (JobHarm.STOPPED, JobHarm.DELETED) for _, harm in self.victims)
         return has_stopped or period.has_change_of(self.operation)
 
 

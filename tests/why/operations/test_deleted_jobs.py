@@ -5,6 +5,7 @@ import json
 import pytest
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.history.times.moments import Moment
 from ganger.testing.manifests import node
 from ganger.why.operations.listing import list_changes
 from support.api_servers.real_api_server import needs_assets, wait_until
@@ -58,6 +59,63 @@ def test_deletion_that_was_recorded_late_is_neither_blamed_nor_cleared(tmp_path)
     assert "team/train" in answer.unexamined[0]
 
 
+JOB = batch_job()
+TEAM = thing("Namespace", "team", namespace="")
+STEPS = {
+    "mark": [("MODIFIED", with_metadata(TEAM, deletionTimestamp=CREATED))],
+    "success": [
+        ("MODIFIED", pod("a", JOB, "Succeeded")),
+        ("MODIFIED", JOB | {"status": condition("Complete")}),
+    ],
+    "by-hand": [("MODIFIED", with_metadata(JOB, deletionTimestamp=CREATED))],
+    "end": [("DELETED", each) for each in (pod("a", JOB, "Running"), JOB, TEAM)],
+    "again": [("ADDED", with_metadata(TEAM, uid="again"))],
+}
+
+
+def watch_of(steps):
+    later = ({"type": change, "object": each} for step in steps.split() for change, each in STEPS[step])
+    return [*added(NODE, TEAM, JOB, pod("a", JOB, "Running")), *later]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("steps", "is_hurt", "is_open"),
+    [
+        ("mark end", True, False),
+        ("mark end again", True, False),
+        ("mark success end", False, False),
+        ("by-hand mark end", False, False),
+        ("end", False, True),
+    ],
+)
+def test_deletion_is_one_operation_that_hurts_only_the_jobs_which_it_ends(tmp_path, steps, is_hurt, is_open):
+    with observed(tmp_path, watch_of(steps)) as cluster:
+        answer = list_changes(cluster, with_harmless=True)
+    assert [each.summary for each in answer.operations] == ["Namespace team was deleted"]
+    assert (answer.any_hurt, bool(answer.unexamined)) == (is_hurt, is_open)
+
+
+@pytest.mark.slow
+def test_harm_is_in_the_period_in_which_the_jobs_were_deleted(tmp_path):
+    with observed(tmp_path, watch_of("mark end")) as cluster:
+        *_, mark, end = (Moment(each.position, each.at) for each in cluster.log.history("Namespace/team"))
+        assert list_changes(cluster, mark).any_hurt
+        assert list_changes(cluster, position=end.position).any_hurt
+        assert harms(list_changes(cluster, end)) == []
+
+
+@pytest.mark.slow
+def test_pod_that_ends_within_its_grace_period_was_deleted(tmp_path):
+    bare = with_metadata(pod("bare", JOB, "Running"), ownerReferences=[], labels={})
+    marked = with_metadata(bare, deletionTimestamp=after(30), deletionGracePeriodSeconds=30)
+    ended = marked | {"status": {"phase": "Succeeded"}}
+    steps = [*STEPS["mark"], ("MODIFIED", marked), ("MODIFIED", ended), ("DELETED", ended)]
+    watch = [*added(NODE, TEAM, bare), *({"type": change, "object": each} for change, each in steps)]
+    with observed(tmp_path, watch) as cluster:
+        assert harms(list_changes(cluster)) == [("Pod/team/bare", "deleted")]
+
+
 @needs_assets
 def test_changes_names_the_jobs_that_the_namespace_controller_deleted(tmp_path, capsys, monkeypatch):
     ganger = Ganger(capsys, monkeypatch)
@@ -81,5 +139,5 @@ def test_changes_names_the_jobs_that_the_namespace_controller_deleted(tmp_path, 
         answer = ganger("--store", store, "changes", "-o", "json")
 
     (operation,) = json.loads(answer.out)["operations"]
-    assert (answer.code, operation["summary"]) == (1, "Namespace lab was marked for deletion")
+    assert (answer.code, operation["summary"]) == (1, "Namespace lab was deleted")
     assert [(each["job"], each["harm"]) for each in operation["hurt"]] == [("Job/lab/waits", "deleted")]
