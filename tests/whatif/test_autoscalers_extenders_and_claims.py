@@ -158,6 +158,12 @@ def test_a_pod_is_a_sign_of_hami_only_if_it_was_installed_as_such(submit, name, 
     assert found.starts is starts
 
 
+def test_a_node_label_is_a_sign_of_hami(submit):
+    labelled = node("shared", gpu=8, labels={"hami-device-plugin": "on"})
+    (found,) = submit(cluster_of(labelled), with_memory(job(1, 1)))
+    assert found.starts is None
+
+
 def test_extender_resource_is_not_blamed_when_gpus_are_lacking(submit):
     (found,) = submit(
         cluster_of(running("hami-device-plugin-1", namespace="kube-system")), with_memory(job(1, 9))

@@ -55,12 +55,14 @@ def scheduler_resource_pairs(state: State) -> frozenset[tuple[str, str]]:
 
 @once_per_state
 def _has_signs_of_hami(state: State) -> bool:
-    """Whether HAMi's own Pods run, or whether it has scheduled a Pod or written an Event."""
+    """Whether HAMi's own Pods run, or a scheduler, an Event's source or a node's key has its name."""
     pods = list(state.bound_pods())
     if any(
         is_add_on_pod(_HAMI_PROGRAMS, pod.name, pod.namespace, pod.labels, pod.spec.priority) for pod in pods
     ):
         return True
-    programs = {pod.spec.scheduler for pod in pods}
-    programs.update(each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT))
-    return any(map(_HAMI_PROGRAMS.match, programs))
+    names = {pod.spec.scheduler for pod in pods}
+    names.update(each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT))
+    for node in map(state.nodes.facts, state.nodes.names()):
+        names.update(node.labels, (taint.key for taint in node.taints))
+    return any(map(_HAMI_PROGRAMS.match, names))
