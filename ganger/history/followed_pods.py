@@ -56,9 +56,10 @@ class FollowedPods:
         }
 
 
-def read_events_of(log: EventLog, subjects: Iterable[str], until: int) -> list[ev.Event]:
+def read_events_of(log: EventLog, subjects: Iterable[str], until: int, *, after: int = 0) -> list[ev.Event]:
     """Return the events about some objects that can change a life, in the order of the log."""
-    return decode_in_order(each for _, each in log.events_with_their_subject(sorted(subjects), until=until))
+    logged = log.events_with_their_subject(sorted(subjects), after=after, until=until)
+    return decode_in_order(each for _, each in logged)
 
 
 def decode_in_order(events: Iterable[StoredEvent]) -> list[ev.Event]:

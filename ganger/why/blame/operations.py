@@ -12,7 +12,7 @@ from ganger.domain.findings.stops import StopCause
 from ganger.domain.log.events import PodDeleted, PodUpdated
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.domain.workloads.stops.signs import signs_in
-from ganger.history.followed_pods import decode_in_order
+from ganger.history.followed_pods import decode_in_order, read_events_of
 from ganger.history.lasting_changes import LoggedChanges, limits_of, read_changes
 from ganger.history.recent_versions import WEEK_US, RecentVersions, is_dump
 from ganger.why.blame.grown_services import growths_of_services
@@ -136,6 +136,6 @@ def _has_eviction_after(cordon: Change, case: Case) -> bool:
     if not changed_at:
         return False
     until = min(log.position_at(max(changed_at.values()) + LOG_DELAY_US), case.state.position)
-    of_pods = log.events_with_their_subject(sorted(changed_at), after=cordon.position, until=until)
-    signs = (sign for event in decode_in_order(each for _, each in of_pods) for _, _, sign in signs_in(event))
+    of_pods = read_events_of(log, changed_at, until, after=cordon.position)
+    signs = (sign for event in of_pods for _, _, sign in signs_in(event))
     return any(sign.cause is StopCause.EVICTED and not (sign.detail or sign.is_no_stop) for sign in signs)

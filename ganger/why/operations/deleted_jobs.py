@@ -14,7 +14,7 @@ from ganger.domain.describing.operations import grouped, is_namespace_deletion
 from ganger.domain.findings.changes import Action, Change, Operation
 from ganger.domain.kube.times import LATEST, SECOND, parse_rfc3339
 from ganger.domain.log.events import Event, ObjectObserved, PodUpdated
-from ganger.history.followed_pods import decode_in_order
+from ganger.history.followed_pods import read_events_of
 from ganger.history.lives import log_subject_of_job
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
@@ -81,7 +81,7 @@ def _runs_cut_short(
     deletion = _first_deletion(marked, unfinished, end.state.position)
     if deletion is None:
         return Moment(mark.position, mark.at), _unfinished_runs(end, unfinished, search)
-    intact = Case(cluster, cluster.state_at(deletion.position - 1), marked.now, NO_JOB)
+    intact = Case(cluster, cluster.advance_state(marked.state, deletion.position - 1), marked.now, NO_JOB)
     return Moment(deletion.position, deletion.at), _unfinished_runs(intact, unfinished, search)
 
 
@@ -101,11 +101,10 @@ def _is_marked_for_deletion(case: Case, row: JobRow) -> bool:
 
 def _first_deletion(case: Case, runs: Sequence[JobRow], until: int) -> Event | None:
     """Return the first event after `case` that deletes or marks one of the jobs or of their Pods."""
-    log = case.cluster.log
     subjects = {log_subject_of_job(row.ref) for row in runs}
     subjects.update(pod.subject for row in runs for pod in case.for_other_job(row.ref).job.pods)
-    logged = log.events_with_their_subject(sorted(subjects), after=case.state.position, until=until)
-    return next(filter(_deletes_or_marks, decode_in_order(each for _, each in logged)), None)
+    events = read_events_of(case.cluster.log, subjects, until, after=case.state.position)
+    return next(filter(_deletes_or_marks, events), None)
 
 
 def _deletes_or_marks(event: Event) -> bool:
