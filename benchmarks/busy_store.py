@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.busy_dump import Manifest, gpu_node, gpu_pod, with_identity
-from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.observing.observer import Observation
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.record.writer import RecordWriter
 from ganger.schedule.reconcile import BatchReconciler
 from ganger.store.engine import open_store

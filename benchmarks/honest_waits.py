@@ -12,13 +12,13 @@ from typing import Final
 
 from benchmarks.harness import Row
 from examples.demo import STORE, simulate_trace
-from ganger.cli.open_cluster import open_for_writing
-from ganger.cli.settings import DEFAULT_CLUSTER, Settings
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
+from ganger.questions.open_cluster import open_for_writing
+from ganger.questions.settings import DEFAULT_CLUSTER, Settings
 from ganger.whatif.forking.forks import create_forks, run_forks_in_lockstep
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why

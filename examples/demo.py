@@ -12,11 +12,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from examples.racks.nodes import nodes
-from ganger.cli.console import progress_bar
+from ganger.cli.console import StderrDisplay
 from ganger.cli.main import run as ganger
-from ganger.cli.open_cluster import open_for_writing
-from ganger.cli.settings import DEFAULT_CLUSTER, Settings
 from ganger.domain.admission.documents import read_documents
+from ganger.questions.open_cluster import open_for_writing
+from ganger.questions.settings import DEFAULT_CLUSTER, Settings
 from ganger.simulate.simulate import SimulationSummary, simulate
 from ganger.simulate.traces import read_trace
 from ganger.worker.clocks import SystemClock, VirtualClock
@@ -110,7 +110,10 @@ def simulate_trace() -> SimulationSummary:
             Path(STORE + suffix).unlink()
     clock = VirtualClock(0)
     settings = Settings(store=STORE, cluster=DEFAULT_CLUSTER)
-    with open_for_writing(settings, clock=clock, durable=False) as cluster, progress_bar("simulating") as bar:
+    with (
+        open_for_writing(settings, clock=clock, durable=False) as cluster,
+        StderrDisplay().show_progress("simulating") as bar,
+    ):
         return simulate(cluster, clock, read_trace(TRACE), nodes=NODES, speedup=SPEEDUP, progress=bar)
 
 

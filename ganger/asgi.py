@@ -9,7 +9,7 @@ from ganger.api.auth.policy_setup import BadServerOptions
 from ganger.api.auth.server_options import AccessOptions
 from ganger.api.server import open_application
 from ganger.cli.options import HostNameParam
-from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE
+from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE
 
 
 def create_app() -> Application:

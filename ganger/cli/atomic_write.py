@@ -12,9 +12,8 @@ from typing import Final
 
 import click
 
-from ganger.cli.errors import CannotDo
-from ganger.cli.options import STDIO_PATH
-from ganger.cli.settings import Settings
+from ganger.questions.errors import CannotDo
+from ganger.questions.settings import STDIO_PATH, Settings
 from ganger.store.disks import NO_SPACE_ERRNOS, is_disk_full
 from ganger.store.location import is_sqlite_file
 

@@ -1,15 +1,13 @@
 """Printing: results to standard output, notes to standard error, colours only on a terminal."""
 
-import logging
 import os
 import sys
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TextIO
 
 from ganger.cli.source.flags import add_source_to_hints
+from ganger.questions.notes import Display, ProgressBar
 from ganger.tables.unsafe_characters import escape_unsafe_characters, replace_unsafe_characters
 
 if TYPE_CHECKING:
@@ -50,8 +48,6 @@ CONTINUATION_PREFIX = "| "
 _MIN_WIDTH: Final = 40
 """The narrowest layout. In fewer columns, a label leaves no space for its text."""
 
-_COLLECTED_NOTES: ContextVar[list[str] | None] = ContextVar("notes", default=None)
-
 
 class Screen(NamedTuple):
     """The output's width in columns. `is_pipe` is set if there is no terminal and `COLUMNS` is unset."""
@@ -79,16 +75,6 @@ def escape_to_one_line(text: str) -> str:
     return replace_unsafe_characters(text).replace("\n", "\u240a")
 
 
-def print_note(text: str) -> None:
-    """Print a message to standard error; inside `collect_notes`, add it to the list instead."""
-    if (collected := _COLLECTED_NOTES.get()) is not None:
-        collected.append(text)
-        return
-    first, *further = replace_unsafe_characters(add_source_to_hints(text)).rstrip("\n").split("\n")
-    marked = (wrap_for_stream(line, sys.stderr, lead=f"  {CONTINUATION_PREFIX}") for line in further)
-    print(wrap_for_stream(first, sys.stderr, hang=2), *marked, sep="\n", file=sys.stderr)
-
-
 def wrap_for_stream(line: str, stream: TextIO, *, lead: str = "", hang: int = 0) -> str:
     """Wrap a line to the terminal's width, each part prefixed with `lead`. Do not wrap for a pipe."""
     screen, words = current_screen(stream), line.lstrip(" ")
@@ -103,45 +89,9 @@ def wrap_for_stream(line: str, stream: TextIO, *, lead: str = "", hang: int = 0)
     return margin + f"\n{margin}{' ' * hang}".join(each.plain for each in lines)
 
 
-@contextmanager
-def collect_notes(notes: list[str] | None = None) -> Iterator[list[str]]:
-    """Collect this thread's notes in `notes`, or in a new list, instead of printing them."""
-    notes = [] if notes is None else notes
-    token = _COLLECTED_NOTES.set(notes)
-    try:
-        yield notes
-    finally:
-        _COLLECTED_NOTES.reset(token)
-
-
 def staleness_notes(gaps: "Sequence[str] | UnsetType") -> list[str]:
     """Return a "may be out of date" note for each period in which the cluster was not watched."""
     return [f"This may be out of date: {gap}" for gap in gaps or ()]
-
-
-def warn(text: str) -> None:
-    """Print `Warning: <text>` to standard error, as kubectl does."""
-    print_note(f"Warning: {text}")
-
-
-class _NoteHandler(logging.Handler):
-    """Prints log records to standard error. Skips those with an exception, which is printed elsewhere."""
-
-    def emit(self, record: logging.LogRecord) -> None:
-        if record.exc_info is None:
-            print_note(record.getMessage())
-
-
-@contextmanager
-def print_logs_as_notes(logger: str) -> Iterator[None]:
-    handler = _NoteHandler()
-    logging.getLogger(logger).addHandler(handler)
-    logging.getLogger(logger).propagate = False  # a server in this process would print them again
-    try:
-        yield
-    finally:
-        logging.getLogger(logger).removeHandler(handler)
-        logging.getLogger(logger).propagate = True
 
 
 def is_terminal(stream: TextIO) -> bool:
@@ -201,34 +151,30 @@ def align_columns(rows: Sequence[Sequence[str]], *, gap: str = COLUMN_GAP) -> li
     ]
 
 
-class ProgressBar:
-    """A progress bar; without a `display` it shows nothing."""
+class StderrDisplay(Display):
+    """Shows the notes of one command on standard error, and its progress if that is a terminal."""
 
-    def __init__(self, title: str, display: "Progress | None") -> None:
-        self._display = display
-        self._task = None if display is None else display.add_task(title, total=None)
+    def show_note(self, text: str) -> None:
+        first, *further = replace_unsafe_characters(add_source_to_hints(text)).rstrip("\n").split("\n")
+        marked = (wrap_for_stream(line, sys.stderr, lead=f"  {CONTINUATION_PREFIX}") for line in further)
+        print(wrap_for_stream(first, sys.stderr, hang=2), *marked, sep="\n", file=sys.stderr)
+
+    @contextmanager
+    def show_progress(self, title: str) -> Iterator[ProgressBar]:
+        if not is_terminal(sys.stderr):
+            yield ProgressBar()
+            return
+        from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+
+        columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
+        with Progress(*columns, console=_rich_console(sys.stderr), transient=True) as progress:
+            yield _TerminalBar(title, progress)
+
+
+class _TerminalBar(ProgressBar):
+    def __init__(self, title: str, progress: "Progress") -> None:
+        self._progress = progress
+        self._task = progress.add_task(title, total=None)
 
     def __call__(self, done: int, total: int | None = None, *, title: str | None = None) -> None:
-        if self._display is not None and self._task is not None:
-            self._display.update(self._task, completed=done, total=total, description=title)
-
-
-@contextmanager
-def progress_bar(title: str) -> Iterator[ProgressBar]:
-    """Yield a progress bar on standard error. It is hidden without a terminal, or in `collect_notes`."""
-    if _COLLECTED_NOTES.get() is not None or not is_terminal(sys.stderr):
-        yield ProgressBar(title, None)
-        return
-    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
-
-    columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
-    with Progress(*columns, console=_rich_console(sys.stderr), transient=True) as shown:
-        yield ProgressBar(title, shown)
-
-
-def format_kind_counts(kinds: Counter[str]) -> str:
-    """Format counts by kind, the largest first: `98 Pods, 12 Nodes`."""
-    from ganger.domain.kube.wording import count_noun
-
-    ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
-    return ", ".join(count_noun(count, kind) for kind, count in ranked)
+        self._progress.update(self._task, completed=done, total=total, description=title)

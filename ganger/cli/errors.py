@@ -1,14 +1,8 @@
 """Errors of the command line."""
 
-import errno
-
 import click
 
 from ganger.domain.errors import GangerError
-
-
-class CannotDo(GangerError):
-    """A command cannot be carried out; the text has the reason and what to do."""
 
 
 class FromServer(GangerError):
@@ -24,8 +18,3 @@ def format_usage_error(error: click.ClickException) -> str:
     """Return a usage error's message as ganger writes its own: lower case first, no final full stop."""
     message = error.format_message()
     return message[:1].lower() + message[1:].removesuffix(".")
-
-
-def format_os_error(error: OSError) -> str:
-    text = f"the disk is full ({error.strerror})" if error.errno == errno.ENOSPC else error.strerror or error
-    return f"{f'{error.filename}: ' if error.filename else ''}{text}"

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import BinaryIO, TypeAlias
 
 from ganger.cli.atomic_write import keep_old_file, write_atomically
-from ganger.cli.console import warn
-from ganger.cli.errors import CannotDo
-from ganger.cli.options import STDIO_PATH
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import warn
+from ganger.questions.settings import STDIO_PATH
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import ArchiveHeader, parse_header, read_archive
 from ganger.store.files.compression import first_line_of, open_archive, read_lines

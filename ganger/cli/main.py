@@ -13,8 +13,7 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.cli.errors import FromServer, format_os_error, format_usage_error
-from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
+from ganger.cli.errors import FromServer, format_usage_error
 from ganger.cli.source.flags import (
     add_kubectl_flags,
     add_store_options,
@@ -25,6 +24,8 @@ from ganger.cli.source.flags import (
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
+from ganger.questions.errors import format_os_error
+from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.worker.load_plugins import load_installed_plugin
 
@@ -191,6 +192,10 @@ def ganger(context: click.Context, store: str, cluster: str) -> None:
     Results go to standard output, notes and progress to standard error. Exit code 0 means yes, 1 means
     no, 2 means wrong use or a failure.
     """
+    from ganger.cli.console import StderrDisplay  # `--help` and `--version` do not need these
+    from ganger.questions.notes import set_display
+
+    set_display(StderrDisplay())
     if not cluster:
         raise click.BadParameter("must not be empty", context, param_hint="--cluster")
     context.obj = Settings(store=store, cluster=cluster, observed=_kubectl_default_cluster(context))

@@ -11,14 +11,13 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.cli.moments import STORE_MOMENT_PATTERN, MomentParam
-from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings, is_store_file
 from ganger.domain.admission.label_selectors import LabelSelector, parse_label_selector
 from ganger.domain.kube.kinds import KINDS
+from ganger.questions.moments import STORE_MOMENT_PATTERN, normalize_moment
+from ganger.questions.settings import DEFAULT_NAMESPACE, STDIO_PATH, ObservedCluster, Settings, is_store_file
 from ganger.sources.api_server.overrides import NO_OVERRIDES
 
-STDIO_PATH = Path("-")
-"""The file name that means standard input or output."""
+pass_settings = click.make_pass_decorator(Settings)
 
 Command = TypeVar("Command", bound=Callable[..., object])
 Decorator = Callable[[Command], Command]
@@ -35,6 +34,31 @@ class KindParam(click.ParamType):
         return [
             CompletionItem(kind.singular) for kind in KINDS if kind.singular.startswith(incomplete.lower())
         ]
+
+
+class RetentionParam(click.ParamType):
+    name = "AGE"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        """Return `value` in microseconds."""
+        from ganger.history.times.moments import parse_duration_us
+
+        try:
+            return parse_duration_us(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
+        except ValueError as error:
+            self.fail(f"{value!r} {error}", param, ctx)
+
+
+class MomentParam(click.ParamType):
+    """An option for a log position, time or age."""
+
+    name = "MOMENT"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        try:
+            return normalize_moment(value)
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
 
 
 class MomentOrFileParam(MomentParam):
@@ -154,7 +178,7 @@ kubeconfig_option: Decorator = click.option(
 def _load_job_kinds_into_settings(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
     paths = tuple(filter(None, paths))  # as in PATH, the variable can have an empty entry
     if paths and not context.resilient_parsing:
-        from ganger.cli.manifest_files import read_job_kinds
+        from ganger.questions.manifest_files import read_job_kinds
 
         context.obj = replace(_settings_of(context), declarations=read_job_kinds(paths), kind_files=paths)
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from ganger.cli.console import warn
 from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
+from ganger.questions.notes import warn
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
@@ -21,8 +21,8 @@ def default_policy_config(name: str) -> "SchedulerConfigured":
 
 def read_scheduler_config(path: str) -> "SchedulerConfigured":
     """Read a KubeSchedulerConfiguration file. Raises CannotDo with all its faults."""
-    from ganger.cli import manifest_files
     from ganger.domain.admission.configuration.read import read_configuration
+    from ganger.questions import manifest_files
 
     documents = manifest_files.read_configuration(path)
     with manifest_files.add_location_to_errors(documents):

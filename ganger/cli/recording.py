@@ -14,10 +14,10 @@ from typing import Final, Protocol, runtime_checkable
 import click
 
 from ganger.api.auth.server_options import ServerOptions
-from ganger.cli.console import print_note
-from ganger.cli.settings import Settings
 from ganger.cli.stop_signals import Shutdown
 from ganger.domain.kube.times import rfc3339
+from ganger.questions.notes import print_note
+from ganger.questions.settings import Settings
 from ganger.record.progress import RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.worker.clocks import wall_us

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from ganger.cli.atomic_write import write_atomically
-from ganger.cli.errors import CannotDo
+from ganger.questions.errors import CannotDo
 
 FORMAT = "ganger-pseudonyms"
 

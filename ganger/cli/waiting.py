@@ -8,15 +8,15 @@ from dataclasses import dataclass
 from threading import Thread
 from typing import Final, NamedTuple
 
-from ganger.cli.console import collect_notes, print_note
-from ganger.cli.errors import CannotDo
-from ganger.cli.settings import Settings
 from ganger.cli.source.backends import open_question_backend
-from ganger.cli.targets import NameQuery
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import collect_notes, print_note
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NameQuery
 from ganger.why.answer.explanation import Explanation
 
 POLL_INTERVAL_S: Final = 1.0

@@ -7,13 +7,11 @@ from datetime import datetime, timedelta
 from os import PathLike, fspath
 from typing import Any, TypeAlias
 
-import click
-
-from ganger.cli.console import collect_notes, print_logs_as_notes
-from ganger.cli.errors import CannotDo, format_os_error, format_usage_error
-from ganger.cli.manifest_files import PastedText
-from ganger.cli.moments import MomentParam
 from ganger.history.times.written_times import format_in_utc
+from ganger.questions.errors import CannotDo, format_os_error
+from ganger.questions.manifest_files import PastedText
+from ganger.questions.moments import normalize_moment
+from ganger.questions.notes import collect_notes, print_logs_as_notes
 
 StrPath: TypeAlias = str | PathLike[str]
 When: TypeAlias = int | str | datetime | timedelta
@@ -24,12 +22,10 @@ ManifestSource: TypeAlias = StrPath | Mapping[str, Any]
 
 @contextmanager
 def silence_cli_output() -> Iterator[None]:
-    """Print nothing in the context, and raise usage and OS errors as GangerError."""
+    """Print nothing in the context, and raise OS errors as GangerError."""
     try:
         with collect_notes(), print_logs_as_notes("ganger"):
             yield
-    except click.ClickException as error:
-        raise CannotDo(format_usage_error(error)) from error
     except OSError as error:
         raise CannotDo(format_os_error(error)) from error
 
@@ -43,9 +39,9 @@ def to_moment_argument(when: When | None, name: str) -> str | None:
     if isinstance(when, timedelta):
         return f"-{abs(when) // timedelta(seconds=1)}s"
     try:
-        return MomentParam().convert(str(when), None, None)
-    except click.BadParameter as error:
-        raise CannotDo(f"{name}: {error.message}") from error
+        return normalize_moment(str(when))
+    except ValueError as error:
+        raise CannotDo(f"{name}: {error}") from error
 
 
 def as_name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:

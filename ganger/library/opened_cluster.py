@@ -7,19 +7,6 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Literal, Self, overload
 
-from ganger.cli.errors import CannotDo
-from ganger.cli.manifest_files import read_configuration
-from ganger.cli.moments import parse_moment_option
-from ganger.cli.settings import Settings
-from ganger.cli.source.cached_source import CachedSource
-from ganger.cli.source.changes import (
-    RequestedChanges,
-    WhatIfOptions,
-    parse_node_changes,
-    read_change_manifests,
-)
-from ganger.cli.source.local_questions import LocalQuestions
-from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, scope_cluster_read_to_target
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
@@ -33,6 +20,19 @@ from ganger.library.arguments import (
     to_manifest_inputs,
     to_moment_argument,
 )
+from ganger.questions.errors import CannotDo
+from ganger.questions.local_questions import LocalQuestions
+from ganger.questions.manifest_files import read_configuration
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.requested_changes import (
+    RequestedChanges,
+    WhatIfOptions,
+    parse_node_changes,
+    read_change_manifests,
+)
+from ganger.questions.settings import Settings
+from ganger.questions.source import CachedSource, open_source
+from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets, scope_cluster_read_to_target
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshot_store_of
 from ganger.report.totals import GroupBy, Report, grouping_error_message
 from ganger.reproduce.reproduce import Reproduction
@@ -54,7 +54,7 @@ class OpenedCluster:
 
     def __init__(self, settings: Settings, namespace: str) -> None:
         self._settings, self._namespace = settings, namespace
-        self._source = CachedSource(settings)
+        self._source = CachedSource(settings, open_source)
         self._source.open()
         self._finalizer = weakref.finalize(self, self._source.close)
         self.notes: tuple[str, ...] = tuple(self._source.notes)
@@ -291,12 +291,13 @@ class OpenedCluster:
     def _locked_backend(self) -> Iterator[LocalQuestions]:
         if not self._finalizer.alive:
             raise CannotDo("the cluster is closed: call ganger.open again")
-        with silence_cli_output(), self._source.locked_backend(self._settings) as (questions, notes):
-            assert isinstance(questions, LocalQuestions), "no server is asked"
+        with silence_cli_output(), self._source.locked_backend(self._settings) as (cluster, notes):
+            if self._source.is_store:
+                cluster.refresh()
             try:
-                yield questions
+                yield LocalQuestions(cluster)
             finally:
-                self.notes = tuple(dict.fromkeys((*notes, *questions.cluster.notes)))
+                self.notes = tuple(dict.fromkeys((*notes, *cluster.notes)))
 
     @contextmanager
     def _locked_backend_and_query(

@@ -5,14 +5,20 @@ from dataclasses import replace
 from os import PathLike, fspath
 from pathlib import Path
 
-from ganger.cli.errors import CannotDo
-from ganger.cli.manifest_files import read_job_kinds
-from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.library.arguments import StrPath, silence_cli_output
 from ganger.library.opened_cluster import OpenedCluster
+from ganger.questions.errors import CannotDo
+from ganger.questions.manifest_files import read_job_kinds
+from ganger.questions.settings import (
+    DEFAULT_CLUSTER,
+    DEFAULT_NAMESPACE,
+    DEFAULT_STORE,
+    ObservedCluster,
+    Settings,
+)
 from ganger.replay.replay import ArchivedLog
 from ganger.store.location import is_store_location
 from ganger.worker.load_plugins import load_installed_plugin

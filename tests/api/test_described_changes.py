@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.source.remote_questions import RemoteQuestions
-from ganger.cli.targets import NameQuery, PeriodQuery
+from ganger.questions.local_questions import LocalQuestions
+from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log

@@ -9,8 +9,8 @@ import click
 import pytest
 
 from ganger.cli import main
-from ganger.cli.settings import ObservedCluster, Settings
 from ganger.cli.source.flags import hint_command
+from ganger.questions.settings import ObservedCluster, Settings
 from ganger.sources.api_server.overrides import Overrides
 from support.commands.cli_world import Ganger
 

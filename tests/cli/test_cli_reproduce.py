@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from ganger import open as open_cluster
-from ganger.cli.console import ProgressBar
 from ganger.domain.findings.shortage import Unit
+from ganger.questions.notes import ProgressBar
 from ganger.reproduce.answers import Answer
 from support.commands.cli_world import Ganger
 from support.paths import REPO

@@ -8,7 +8,7 @@ import click
 import pytest
 
 from ganger.cli import main
-from ganger.cli.settings import Settings
+from ganger.questions.settings import Settings
 from support.commands.cli_world import Ganger, MemoryCluster
 from support.commands.ui_process import client_of, running_ui, stop
 from support.objects.build import pod

@@ -7,7 +7,7 @@ import click
 import pytest
 
 from ganger import open as open_cluster
-from ganger.cli.moments import MomentParam
+from ganger.cli.options import MomentParam
 from ganger.history.times.written_times import parse_human_time
 from support.commands.cli_world import Ganger, MemoryCluster
 from support.commands.serving import serving

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 import pytest
 
 from ganger.cli import waiting
-from ganger.cli.errors import CannotDo
-from ganger.cli.settings import Settings
-from ganger.cli.targets import NameQuery
+from ganger.questions.errors import CannotDo
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NameQuery
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger

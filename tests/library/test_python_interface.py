@@ -17,6 +17,7 @@ import yaml
 import ganger as library
 from ganger.cli import console
 from ganger.domain.log.events import GroupAttempted
+from ganger.questions.notes import set_display
 from ganger.testing.manifests import configuration, node
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving
@@ -195,6 +196,7 @@ def test_invalid_argument_raises_error_that_names_the_problem(incident, ask, mes
 @pytest.mark.slow
 def test_unclosed_cluster_prints_nothing_and_leaves_no_temp_files(monkeypatch, capfd, tmp_path):
     monkeypatch.setattr(console, "is_terminal", lambda _: True)
+    set_display(console.StderrDisplay())
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     cluster = library.open(INCIDENT)
     answer = cluster.why("llama")

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from ganger.cli import observing
-from ganger.cli.settings import ObservedCluster, Settings
 from ganger.cli.source.backends import open_for_reading
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.history.lookup.jobs import all_jobs
+from ganger.questions import observing
+from ganger.questions.settings import ObservedCluster, Settings
 from ganger.worker.cluster import Cluster
 from support.commands.cli_world import Ganger
 from support.objects.job_copies import copy_of_job

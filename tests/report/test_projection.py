@@ -15,13 +15,13 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.api.pages.timeline_chart import column_start_times
-from ganger.cli.observing import open_saved_or_running_cluster
-from ganger.cli.settings import ObservedCluster
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.history.timeline import DAY, build_timeline, sample_cluster_at_times, window_from_log_start_to_now
+from ganger.questions.observing import open_saved_or_running_cluster
+from ganger.questions.settings import ObservedCluster
 from ganger.replay.exporting.retention import prune
 from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of

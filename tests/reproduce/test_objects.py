@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from ganger.cli.observing import open_saved_or_running_cluster
-from ganger.cli.settings import ObservedCluster
 from ganger.domain.log.observed_events import ClusterObserved
 from ganger.domain.observing.observer import Observation, Observer
+from ganger.questions.observing import open_saved_or_running_cluster
+from ganger.questions.settings import ObservedCluster
 from ganger.reproduce.objects import dump_of
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.why.waiting.overview import unstarted_jobs_overview

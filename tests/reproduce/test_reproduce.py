@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from ganger.cli.observing import open_saved_or_running_cluster
-from ganger.cli.settings import ObservedCluster
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.history.lookup.jobs import all_jobs
+from ganger.questions.observing import open_saved_or_running_cluster
+from ganger.questions.settings import ObservedCluster
 from ganger.reproduce.answers import answer_of_dump
 from ganger.reproduce.reproduce import NotReproducible, reproduce
 from ganger.why import question

@@ -4,10 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from ganger.cli.named_objects import find_object
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.questions.named_objects import find_object
+from ganger.questions.notes import collect_notes
 from ganger.store.engine import Store
 from ganger.why.question import why
 from support.objects.build import Manifest, group, node, pod
@@ -105,7 +106,7 @@ def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str
     ("reason", "verb"), [("PreemptionByScheduler", "preempted"), ("EvictionByEvictionAPI", "evicted")]
 )
 def test_preemption_or_eviction_is_still_reported_after_pod_is_replaced(
-    sqlite_store: Store, capsys: pytest.CaptureFixture[str], reason: str, verb: str
+    sqlite_store: Store, reason: str, verb: str
 ) -> None:
     record = Advising(sqlite_store, node("n1"))
     pods = {
@@ -118,8 +119,9 @@ def test_preemption_or_eviction_is_still_reported_after_pod_is_replaced(
     record.see(*pods.values())
     record.write([{"type": "DELETED", "object": pods[name]} for name in ("etl-a", "etl2-a")])
 
-    assert find_object(record.cluster, ("job/default/etl",), "default", None) == (POD, "default/etl-b")
-    assert f"of its deleted Pods, etl-a was {verb} at " in capsys.readouterr().err
+    with collect_notes() as notes:
+        assert find_object(record.cluster, ("job/default/etl",), "default", None) == (POD, "default/etl-b")
+    assert f"of its deleted Pods, etl-a was {verb} at " in notes[-1]
     assert f"it was {verb} at " in why(record.cluster, POD, "default/etl-a").note
 
 

@@ -1,10 +1,8 @@
 """The MCP server: the tools, the instructions for clients, and errors as results."""
 
-import re
 from inspect import getdoc, signature
 from typing import Any, Final
 
-import click
 from mcp.server import MCPServer
 from mcp.server.mcpserver.exceptions import ToolError, UnexpectedToolError
 from mcp.types import ToolAnnotations
@@ -13,6 +11,7 @@ from pydantic import ValidationError
 from ganger.cli.agents.tools import Tools
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
+from ganger.questions.errors import InvalidOption
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 TOOLS: Final = ("why", "pending", "history", "changes", "quota", "whatif", "report")
@@ -62,12 +61,12 @@ class AgentServer(MCPServer):
 def _user_error_message(failure: ToolError) -> str | None:
     """Return the message for a user's error; None for a bug, which the SDK logs with its traceback."""
     match error := failure.__cause__:
+        case InvalidOption():
+            return f"Invalid value for {error.option.replace('--', '')}: {error.problem}"
         case GangerError() | OSError():
             return str(error)
         case ValidationError() if not isinstance(failure, UnexpectedToolError):
             return _format_validation_errors(error)
-        case click.ClickException():
-            return re.sub("--(?=at|since|until)", "", error.format_message())
         case _:
             return None
 

@@ -3,15 +3,16 @@
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import NamedTuple
 
 from ganger.cli.agents.results import SourceAge
-from ganger.cli.settings import Settings
-from ganger.cli.source.backends import Questions
-from ganger.cli.source.cached_source import CachedSource
-from ganger.cli.source.local_questions import LocalQuestions
+from ganger.cli.source.backends import Questions, open_question_backend
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.questions.local_questions import LocalQuestions
+from ganger.questions.settings import Settings
+from ganger.questions.source import CachedSource
 from ganger.worker.clocks import wall_us
 
 
@@ -30,19 +31,22 @@ class ToolCallContext(NamedTuple):
         )
 
 
-class ServedSource(CachedSource):
+class ServedSource(CachedSource[Questions]):
     """The MCP server's data source. A live cluster is read on demand, any other source at startup."""
 
     def __init__(
         self, settings: Settings, server: str | None, steady_s: Callable[[], float] = time.monotonic
     ) -> None:
-        super().__init__(settings, server, steady_s)
+        open_backend = partial(open_question_backend, server=server)
+        super().__init__(settings, open_backend, is_remote=server is not None, steady_s=steady_s)
         if not self.is_running:
             self.open()
 
     @contextmanager
     def open_for_tool_call(self) -> Iterator[ToolCallContext]:
         with self.locked_backend() as (questions, notes):
+            if self.is_store and isinstance(questions, LocalQuestions):
+                questions.cluster.refresh()
             yield ToolCallContext(questions, self._data_freshness(questions), notes)
 
     def _data_freshness(self, questions: Questions) -> SourceAge | None:

@@ -25,21 +25,21 @@ from ganger.cli.agents.views import (
     why_result_fields,
 )
 from ganger.cli.console import staleness_notes
-from ganger.cli.errors import CannotDo
-from ganger.cli.manifest_files import PastedText
 from ganger.cli.source.backends import Questions
-from ganger.cli.source.changes import (
+from ganger.cli.source.job_names import format_closest_names, resolve_job_name, waiting_jobs_hint
+from ganger.cli.source.namespace_hints import print_namespace_hints
+from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
+from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
+from ganger.questions.errors import CannotDo
+from ganger.questions.manifest_files import PastedText
+from ganger.questions.requested_changes import (
     RequestedChanges,
     WhatIfOptions,
     parse_node_changes,
     read_change_manifests,
 )
-from ganger.cli.source.job_names import format_closest_names, resolve_job_name, waiting_jobs_hint
-from ganger.cli.source.namespace_hints import print_namespace_hints
-from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
-from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
-from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
+from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
 from ganger.report.summary import summary_sentences
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
 from ganger.tables.unsafe_characters import escape_unsafe_characters

@@ -5,10 +5,11 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import warn
-from ganger.cli.manifest_files import Manifests, add_location_to_errors, read_manifests
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.source.objects import RequestResult
+from ganger.questions.manifest_files import Manifests, add_location_to_errors, read_manifests
+from ganger.questions.notes import warn
+from ganger.questions.settings import Settings
 
 
 @click.command()
@@ -56,7 +57,7 @@ def _apply_manifests(
     settings: Settings, manifests: Manifests, *, namespace: str | None, dry_run: bool
 ) -> list[RequestResult]:
     """Apply the manifests as one batch. Raises CannotDo with the file location of a rejected manifest."""
-    from ganger.cli.open_cluster import open_for_dry_run, open_for_writing
+    from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
 
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
     with opening as cluster, add_location_to_errors(manifests):

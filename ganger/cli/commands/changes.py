@@ -6,12 +6,12 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
-from ganger.cli.moments import MomentParam
-from ganger.cli.open_cluster import may_write_caches
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.flags import hint_command
-from ganger.cli.targets import PeriodQuery
+from ganger.questions.open_cluster import may_write_caches
+from ganger.questions.settings import Settings
+from ganger.questions.targets import PeriodQuery
 
 
 @click.command()

@@ -7,13 +7,14 @@ from typing import Any
 import click
 
 from ganger.cli import options
-from ganger.cli.console import warn
 from ganger.cli.errors import FromServer
-from ganger.cli.manifest_files import Manifests, add_location_to_errors, read_configuration
-from ganger.cli.moments import parse_moment_option
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.source.flags import skip_store_options
 from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
+from ganger.questions.manifest_files import Manifests, add_location_to_errors, read_configuration
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.notes import warn
+from ganger.questions.settings import Settings
 
 
 class _ShowByDefault(click.Group):
@@ -93,7 +94,7 @@ def _configure_in_store(
     settings: Settings, documents: Manifests, *, dry_run: bool
 ) -> tuple[str, Sequence[str]]:
     """Set the configuration; return `configured` or `unchanged`, and warnings. Raises CannotDo."""
-    from ganger.cli.open_cluster import open_for_dry_run, open_for_writing
+    from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
 
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
     with opening as cluster, add_location_to_errors(documents):

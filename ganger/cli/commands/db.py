@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
-from ganger.cli.console import print_json, print_note, progress_bar, warn
-from ganger.cli.options import STDIO_PATH, output_option
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import print_json
+from ganger.cli.options import output_option, pass_settings
 from ganger.cli.source.flags import DurationParam, hint_command
+from ganger.questions.notes import print_note, progress_bar, warn
+from ganger.questions.settings import STDIO_PATH, Settings
 
 if TYPE_CHECKING:
     from ganger.store.files.backup import BackedUpCluster, IntactPart
@@ -37,8 +38,8 @@ def backup(settings: Settings, file: Path, salvage: bool) -> None:
     Servers may keep writing: the backup has the store as it was when the command began. An existing FILE
     is replaced only when the backup is complete. Only you can read FILE.
     """
-    from ganger.cli.errors import CannotDo
-    from ganger.cli.open_cluster import open_configured_store
+    from ganger.questions.errors import CannotDo
+    from ganger.questions.open_cluster import open_configured_store
     from ganger.store.files.backup import write_backup
 
     with (
@@ -65,9 +66,9 @@ def restore(settings: Settings, file: Path) -> None:
     The new store may be another kind of database. Nothing is restored if FILE is incomplete, was
     changed, or needs a newer ganger.
     """
-    from ganger.cli.archives import display_name_of, rereadable_path
-    from ganger.cli.errors import CannotDo
-    from ganger.cli.open_cluster import build_caches_or_warn, open_configured_store
+    from ganger.questions.archives import display_name_of, rereadable_path
+    from ganger.questions.errors import CannotDo
+    from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
     from ganger.store.errors import BadBackup, StoreMissing
     from ganger.store.files.backup import check_backup, require_empty_store, restore_backup
 
@@ -97,8 +98,8 @@ def restore(settings: Settings, file: Path) -> None:
 @pass_settings
 def size(settings: Settings, output: str | None) -> None:
     """Print the disk usage by table, by cluster and by type of event. This reads all rows."""
-    from ganger.cli.open_cluster import open_configured_store
     from ganger.cli.text.store_size import print_store_size
+    from ganger.questions.open_cluster import open_configured_store
     from ganger.store.retention.sizes import measure_store_size
 
     with open_configured_store(settings, create=False) as store:
@@ -133,7 +134,7 @@ def prepare(settings: Settings) -> None:
     The schema stays, and the old version does not see these snapshots. `db upgrade` puts them to use, also
     with --schema-only. A second run reads only the new events.
     """
-    from ganger.cli.open_cluster import open_configured_store
+    from ganger.questions.open_cluster import open_configured_store
     from ganger.store.catalog import stream_names
     from ganger.store.log import EventLog
     from ganger.worker.prepare_upgrade import prepare_snapshots
@@ -160,7 +161,7 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
 
     Exit code 1: a cluster refuses writes, since its log is damaged. --schema-only does not check that.
     """
-    from ganger.cli.open_cluster import build_caches_or_warn
+    from ganger.questions.open_cluster import build_caches_or_warn
     from ganger.store.catalog import stream_names
     from ganger.store.engine import open_store, upgrade_store
     from ganger.store.log import EventLog

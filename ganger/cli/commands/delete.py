@@ -6,14 +6,15 @@ from typing import Any
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_note, warn
-from ganger.cli.manifest_files import add_location_to_errors, read_manifests
-from ganger.cli.named_objects import require_objects_exist
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.source.objects import RequestResult
-from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import kind_of
+from ganger.questions.manifest_files import add_location_to_errors, read_manifests
+from ganger.questions.named_objects import require_objects_exist
+from ganger.questions.notes import print_note, warn
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NamedObject, parse_targets
 
 REMOVAL_CONDITIONS = {
     "PodGroup": "its Pods have ended",

@@ -8,11 +8,12 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import wrap_for_stream
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.objects import ApiObject
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.state.labelled_manifests import gang_declared_by, gang_shown_by
+from ganger.questions.settings import Settings
 from ganger.tables.status_words import pod_group_name
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 

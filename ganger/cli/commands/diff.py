@@ -6,9 +6,10 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
-from ganger.cli.moments import parse_moment_option
-from ganger.cli.settings import ObservedCluster, Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.domain.describing.difference import StateDifference
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.settings import ObservedCluster, Settings
 
 
 @click.command()
@@ -77,8 +78,8 @@ def _diff_from_saved_file(
         running = ObservedCluster((until,))
     if running is None or isinstance(until, str):
         raise click.UsageError("give what to compare the file with: --to FILE or --context NAME")
-    from ganger.cli.observing import open_cluster_for_diff
     from ganger.history.diff import diff_cluster_between
+    from ganger.questions.observing import open_cluster_for_diff
 
     with open_cluster_for_diff(ObservedCluster((since,)), running, settings.declarations or ()) as (
         cluster,

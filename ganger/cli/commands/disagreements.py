@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import align_columns, print_json, print_note, wrap_for_stream
-from ganger.cli.moments import MomentParam, parse_moment_option
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import align_columns, print_json, wrap_for_stream
+from ganger.cli.options import MomentParam, pass_settings
 from ganger.domain.kube.wording import count_noun
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.notes import print_note
+from ganger.questions.settings import Settings
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 if TYPE_CHECKING:
@@ -48,8 +50,8 @@ def command(
     ganger's filters refuse. `-o yaml` prints the smallest manifests that reproduce each case, as one List for
     `ganger apply`. Exit code 1: there is a disagreement.
     """
-    from ganger.cli.named_objects import find_object
     from ganger.cli.source.backends import open_for_reading
+    from ganger.questions.named_objects import find_object
     from ganger.why.disagreements.listing import find_disagreements
 
     with open_for_reading(settings) as cluster:

@@ -8,8 +8,9 @@ from tempfile import TemporaryFile
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_note
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
+from ganger.questions.notes import print_note
+from ganger.questions.settings import STDIO_PATH, Settings
 
 
 @click.command()
@@ -51,14 +52,14 @@ def command(
     conditions and messages, so read it before you share it.
     """
     from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
-    from ganger.cli.console import format_kind_counts
     from ganger.domain.workloads.read_scope import summarize_missing_rights
+    from ganger.questions.notes import format_kind_counts
     from ganger.sources.api_server.opening import open_live_cluster_source
     from ganger.sources.reading.dump_writer import write_dump
     from ganger.sources.reading.observation_source import ReadTally
     from ganger.store.files.compression import open_archive
 
-    if output is not None and output != options.STDIO_PATH:
+    if output is not None and output != STDIO_PATH:
         protect_inputs_and_stores(output)
     tally = ReadTally(declarations=settings.declarations or ())
     with open_live_cluster_source(

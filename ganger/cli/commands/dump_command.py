@@ -7,10 +7,11 @@ from pathlib import Path
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_note
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.source.flags import format_kubectl_flags
 from ganger.domain.kube.kinds import Kind
+from ganger.questions.notes import print_note
+from ganger.questions.settings import Settings
 
 
 @click.command()

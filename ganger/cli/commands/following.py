@@ -11,11 +11,10 @@ import click
 from ganger.api.auth.server_options import ServerOptions
 from ganger.cli import options
 from ganger.cli.commands.serve import serve_options
-from ganger.cli.console import print_logs_as_notes, print_note
-from ganger.cli.moments import RetentionParam
-from ganger.cli.options import Command
-from ganger.cli.settings import Settings
+from ganger.cli.options import Command, RetentionParam
 from ganger.cli.stop_signals import Shutdown
+from ganger.questions.notes import print_logs_as_notes, print_note
+from ganger.questions.settings import Settings
 from ganger.sources.api_server.overrides import NO_OVERRIDES
 
 if TYPE_CHECKING:
@@ -106,7 +105,6 @@ def run_recorder_until_signal(
         if metrics_port is None and options.is_option_given(f"metrics_{option}"):
             raise click.UsageError(f"--metrics-{option} needs --metrics-port")
     with Shutdown() as ending, print_logs_as_notes("ganger.recorder"), print_logs_as_notes("ganger.caches"):
-        from ganger.cli.open_cluster import open_for_writing
         from ganger.cli.recording import (
             prepare_http_server,
             run_recorder_thread,
@@ -114,6 +112,7 @@ def run_recorder_until_signal(
             serve_until_shutdown,
             use_one_malloc_arena,
         )
+        from ganger.questions.open_cluster import open_for_writing
         from ganger.replay.exporting.retention import prune_in_background
         from ganger.report.caches import fill_caches_in_background
         from ganger.sources.api_server.client import ApiClient

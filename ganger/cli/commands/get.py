@@ -6,14 +6,16 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import align_columns, current_screen, escape_to_one_line, print_note, wants_colour
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import align_columns, current_screen, escape_to_one_line, wants_colour
+from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.source.objects import ApiObject, labels_of
-from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
 from ganger.domain.kube.kinds import Kind, kind_or_event_named
+from ganger.questions.notes import print_note
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NamedObject, parse_targets
 from ganger.tables.printer_columns import Header
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]

@@ -9,12 +9,12 @@ import msgspec
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
-from ganger.cli.moments import MomentParam
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
-from ganger.cli.targets import NameQuery, PeriodQuery
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.history import HistoryEntry
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.tables.unsafe_characters import escape_unsafe_characters
 
 

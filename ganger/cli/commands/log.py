@@ -10,27 +10,23 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.archives import import_exported_log, require_empty_cluster_log, rereadable_path
 from ganger.cli.atomic_write import protect_inputs_and_stores
-from ganger.cli.console import print_json, print_note, progress_bar, warn
-from ganger.cli.errors import CannotDo
+from ganger.cli.console import print_json
 from ganger.cli.export_file import (
     hash_in_log,
     open_export_file,
     protect_log_of_other_history,
     read_header_if_log,
 )
-from ganger.cli.moments import (
-    MomentParam,
-    parse_moment_option,
-    resolve_local_time,
-    resolve_local_time_by_clock,
-)
-from ganger.cli.open_cluster import create_cluster_atomically
-from ganger.cli.options import STDIO_PATH, server_option
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import MomentParam, pass_settings, server_option
 from ganger.cli.stop_signals import signals_as_interrupt
-from ganger.cli.targets import PeriodQuery
+from ganger.questions.archives import import_exported_log, require_empty_cluster_log, rereadable_path
+from ganger.questions.errors import CannotDo
+from ganger.questions.moments import parse_moment_option, resolve_local_time, resolve_local_time_by_clock
+from ganger.questions.notes import print_note, progress_bar, warn
+from ganger.questions.open_cluster import create_cluster_atomically
+from ganger.questions.settings import STDIO_PATH, Settings
+from ganger.questions.targets import PeriodQuery
 from ganger.store.chain import LogHead
 
 if TYPE_CHECKING:
@@ -54,7 +50,7 @@ def command() -> None:
 @pass_settings
 def head(settings: Settings) -> None:
     """Print the position and hash of the newest event, of the store or of the exported log LOG."""
-    from ganger.cli.open_cluster import open_log
+    from ganger.questions.open_cluster import open_log
 
     if settings.file is not None:
         from ganger.replay.replay import ArchivedLog  # slow to import
@@ -147,7 +143,7 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
     kube-scheduler-simulator. ganger explains such a cluster, but does not schedule or change it. After an
     error, nothing is imported.
     """
-    from ganger.cli.open_cluster import check_cluster_name
+    from ganger.questions.open_cluster import check_cluster_name
     from ganger.store.files.archive import may_be_archive
     from ganger.store.files.compression import first_line_of
 
@@ -178,10 +174,10 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     manifests and last decisions. Positions and the hash of the head stay. Servers and recorders may keep
     running.
     """
-    from ganger.cli.open_cluster import open_log
     from ganger.domain.kube.times import rfc3339
     from ganger.domain.kube.wording import count_noun
     from ganger.history.times.written_times import AGE
+    from ganger.questions.open_cluster import open_log
     from ganger.replay.exporting import retention
     from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
     from ganger.worker.cluster import Cluster
@@ -218,8 +214,8 @@ def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> 
 
     `paths` maps each file name that the user gave to a path where its content can be read.
     """
-    from ganger.cli.archives import display_name_of
-    from ganger.cli.observing import has_source_with_history, missing_data_notes, print_read_summary
+    from ganger.questions.archives import display_name_of
+    from ganger.questions.observing import has_source_with_history, missing_data_notes, print_read_summary
     from ganger.sources.reading.files import open_file_source
     from ganger.sources.reading.observation_source import ReadTally
     from ganger.sources.reading.write_observations import write_sources_to_log
@@ -241,7 +237,7 @@ def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> 
 
 
 def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
-    from ganger.cli.open_cluster import open_log
+    from ganger.questions.open_cluster import open_log
     from ganger.store.files.archive import export_log
     from ganger.store.verify import verify_log_start
 
@@ -320,7 +316,6 @@ def _export_from_server(
     """
     from tempfile import TemporaryDirectory
 
-    from ganger.cli.open_cluster import open_configured_store
     from ganger.cli.source.backends import open_for_reading
     from ganger.cli.source.client import Client
     from ganger.cli.source.remote_export import (
@@ -329,6 +324,7 @@ def _export_from_server(
         fetch_hash_at,
         stream_export_lines,
     )
+    from ganger.questions.open_cluster import open_configured_store
     from ganger.store.files.importing import import_log
 
     client = Client(url, name)

@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_note
-from ganger.cli.errors import CannotDo
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.stop_signals import Shutdown
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import print_note
+from ganger.questions.settings import STDIO_PATH, Settings
 
 if TYPE_CHECKING:
     from ganger.cli.agents.source import ServedSource
@@ -61,4 +62,4 @@ def _serve_mcp(source: "ServedSource", namespace: str, ending: Shutdown) -> None
 
 
 def _is_standard_input(file: Path) -> bool:
-    return file == options.STDIO_PATH or (file.exists() and os.path.samestat(file.stat(), os.fstat(0)))
+    return file == STDIO_PATH or (file.exists() and os.path.samestat(file.stat(), os.fstat(0)))

@@ -12,14 +12,16 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, print_json, print_note, print_text, progress_bar
-from ganger.cli.errors import CannotDo
-from ganger.cli.moments import MomentParam, parse_moment_option
+from ganger.cli.console import current_screen, print_json, print_text
+from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.policies import default_policy_config, read_scheduler_config
-from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import UNITS_WITH_DAYS, parse_duration_nanos
+from ganger.questions.errors import CannotDo
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.notes import print_note, progress_bar
+from ganger.questions.settings import STDIO_PATH, ObservedCluster, Settings
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
@@ -382,7 +384,7 @@ def _read_jobs_nodes_and_config(
     from ganger.worker.listed_cluster import ListedCluster
 
     trace = settings.file
-    if trace is not None and trace != options.STDIO_PATH:
+    if trace is not None and trace != STDIO_PATH:
         load, notes = read_load_from_file(trace, settings.declarations or ())
         if load is not None:
             _reject_option_conflict(
@@ -414,9 +416,9 @@ def _read_jobs_nodes_and_config(
 
 
 def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
-    from ganger.cli.observing import open_sources
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import read_load_from_source
+    from ganger.questions.observing import open_sources
     from ganger.sources.reading.observation_source import ReadTally
 
     (source,) = open_sources(

@@ -3,9 +3,11 @@
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, print_json, print_note, print_text, staleness_notes
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import current_screen, print_json, print_text, staleness_notes
+from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import open_question_backend
+from ganger.questions.notes import print_note
+from ganger.questions.settings import Settings
 
 
 @click.command()

@@ -6,7 +6,8 @@ import click
 
 from ganger.cli import options
 from ganger.cli.commands.following import recording_options, run_recorder_until_signal
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.options import pass_settings
+from ganger.questions.settings import Settings
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import Keep

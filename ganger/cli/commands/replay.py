@@ -6,17 +6,11 @@ from time import monotonic
 
 import click
 
-from ganger.cli.console import (
-    escape_to_one_line,
-    is_terminal,
-    print_json,
-    print_note,
-    progress_bar,
-    wrap_for_stream,
-)
-from ganger.cli.moments import MomentParam, parse_moment_option
-from ganger.cli.options import log_file_option, output_option
-from ganger.cli.settings import ObservedCluster, Settings, pass_settings
+from ganger.cli.console import escape_to_one_line, is_terminal, print_json, wrap_for_stream
+from ganger.cli.options import MomentParam, log_file_option, output_option, pass_settings
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.notes import print_note, progress_bar
+from ganger.questions.settings import ObservedCluster, Settings
 
 
 @click.command()
@@ -36,14 +30,14 @@ def command(settings: Settings, against_current: bool, until: str | None, output
     then checked, too. Exit code 0: all decisions are the same; 1: a decision differs, and the first
     difference is printed.
     """
-    from ganger.cli.open_cluster import open_log
     from ganger.cli.text.replay import replay_result_lines
+    from ganger.questions.open_cluster import open_log
     from ganger.replay.replay import ArchivedLog, StoredLog, replay, snapshot_store_of
 
     started = monotonic()
     with progress_bar("replaying") as bar:
         if settings.file is not None:
-            from ganger.cli.archives import rereadable_path
+            from ganger.questions.archives import rereadable_path
             from ganger.replay.exporting.validate_log import validate_log
 
             with rereadable_path(settings.file) as file:

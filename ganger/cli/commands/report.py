@@ -8,16 +8,17 @@ from typing import Any
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, print_json, print_note, print_text
-from ganger.cli.errors import CannotDo
-from ganger.cli.moments import MomentParam
-from ganger.cli.open_cluster import may_write_caches
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import current_screen, print_json, print_text
+from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
-from ganger.cli.targets import PeriodQuery
 from ganger.cli.text.report import render_report, report_csv
 from ganger.domain.errors import GangerError
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import print_note
+from ganger.questions.open_cluster import may_write_caches
+from ganger.questions.settings import Settings
+from ganger.questions.targets import PeriodQuery
 from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, grouping_error_message
 
 

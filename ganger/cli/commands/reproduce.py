@@ -8,15 +8,17 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import format_kind_counts, print_json_or_yaml, print_note
-from ganger.cli.errors import CannotDo
-from ganger.cli.moments import parse_moment_option
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import print_json_or_yaml
+from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import open_for_reading
 from ganger.cli.source.flags import hint_command
 from ganger.cli.stop_signals import EXIT_CODE_BY_SIGNAL
-from ganger.cli.targets import NameQuery, scope_cluster_read_to_target
 from ganger.domain.kube.wording import count_noun
+from ganger.questions.errors import CannotDo
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.notes import format_kind_counts, print_note
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NameQuery, scope_cluster_read_to_target
 
 if TYPE_CHECKING:
     from ganger.reproduce.reproduce import Reproduction
@@ -55,7 +57,7 @@ def command(
     native groups, `apply -f` takes the List, and `run` gives the rejection. Like a dump, it has no Secret,
     `env` or command line. Exit code 2: the job has started, or objects cannot hold its cause.
     """
-    from ganger.cli.source.local_questions import LocalQuestions
+    from ganger.questions.local_questions import LocalQuestions
     from ganger.reproduce.reproduce import NotReproducible
 
     if server is not None:

@@ -4,13 +4,15 @@ from collections.abc import Callable, Sequence
 
 import click
 
-from ganger.cli.console import escape_to_one_line, print_logs_as_notes, print_note
-from ganger.cli.errors import CannotDo
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import escape_to_one_line
+from ganger.cli.options import pass_settings
 from ganger.cli.stop_signals import Shutdown
 from ganger.domain.errors import PluginError
 from ganger.domain.log.events import Event, GroupAttempted, PodAssumed, PodBound
 from ganger.domain.state.state import State
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import print_logs_as_notes, print_note
+from ganger.questions.settings import Settings
 
 
 @click.command()
@@ -31,8 +33,8 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
 def _run_simulated_scheduler(
     settings: Settings, ending: Shutdown, *, until_settled: bool, virtual_time: bool
 ) -> None:
-    from ganger.cli.open_cluster import open_for_writing
     from ganger.domain.describing.queue_listing import list_queue
+    from ganger.questions.open_cluster import open_for_writing
     from ganger.worker.clocks import SystemClock, VirtualClock
     from ganger.worker.cycle_worker import SERVER_LIMITS, VIRTUAL_TIME_LIMITS, Worker
     from ganger.worker.pool import FATAL_ERRORS, Pool

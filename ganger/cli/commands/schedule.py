@@ -7,9 +7,10 @@ import click
 
 from ganger.cli import options
 from ganger.cli.commands.following import recording_options, run_recorder_until_signal
-from ganger.cli.errors import CannotDo
+from ganger.cli.options import pass_settings
 from ganger.cli.policies import policy_options
-from ganger.cli.settings import Settings, pass_settings
+from ganger.questions.errors import CannotDo
+from ganger.questions.settings import Settings
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import Keep, SchedulerConfigured

@@ -9,9 +9,9 @@ import click
 
 from ganger.api.auth.server_options import KUBERNETES, ServerOptions
 from ganger.cli import options
-from ganger.cli.options import Command
-from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, is_store_file, pass_settings
+from ganger.cli.options import Command, pass_settings
 from ganger.cli.stop_signals import signals_as_interrupt
+from ganger.questions.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, is_store_file
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -113,7 +113,7 @@ def command(
 def _serve_saved_files(files: tuple[Path, ...], serving: ServerOptions, settings: Settings) -> None:
     """Read `files` into a temporary store, and serve that store until SIGTERM or SIGINT."""
     from ganger.api.server import bind_port_and_load_auth, serve_saved_cluster
-    from ganger.cli.observing import open_saved_or_running_cluster
+    from ganger.questions.observing import open_saved_or_running_cluster
 
     with (
         signals_as_interrupt(),

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_note, progress_bar
-from ganger.cli.errors import CannotDo
+from ganger.cli.options import pass_settings
 from ganger.cli.policies import policy_options
-from ganger.cli.settings import Settings, pass_settings
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import print_note, progress_bar
+from ganger.questions.settings import Settings
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
@@ -36,8 +37,8 @@ def command(
     TRACE is a folder with nodes.csv and jobs.csv. The jobs run in virtual time, by default under the policy
     kube-scheduler. Afterwards, `queue`, `why`, `history` and `replay` show what happened.
     """
-    from ganger.cli.open_cluster import create_cluster_atomically, open_for_writing
     from ganger.cli.text.simulation import summary_lines
+    from ganger.questions.open_cluster import create_cluster_atomically, open_for_writing
     from ganger.simulate.simulate import require_empty_cluster, simulate
     from ganger.simulate.traces import NAMESPACE, read_trace
     from ganger.worker.clocks import VirtualClock

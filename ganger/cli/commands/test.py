@@ -7,8 +7,8 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from ganger.cli.console import progress_bar
-from ganger.cli.errors import CannotDo
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import progress_bar
 from ganger.simulate.scenarios import Scenario, ScenarioReport, find_scenarios, run_scenario
 
 KeywordMatcher = Callable[[str], bool]

@@ -9,11 +9,12 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
-from ganger.cli.moments import MomentParam, parse_moment_option
-from ganger.cli.settings import ObservedCluster, Settings, pass_settings
+from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.namespace_hints import explaining_unknown_namespace
-from ganger.cli.targets import parse_target
 from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.settings import ObservedCluster, Settings
+from ganger.questions.targets import parse_target
 
 
 @click.command()
@@ -108,9 +109,9 @@ def _read_timeline(
         client = Client(server, settings.cluster)
         with explaining_unknown_namespace(client):
             return client.timeline(since, until, points=points, about=about, gpus=gpus)
-    from ganger.cli.named_objects import find_object, job_without_gang
     from ganger.cli.source.backends import open_for_reading
     from ganger.history.timeline import build_timeline
+    from ganger.questions.named_objects import find_object, job_without_gang
     from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 
     with open_for_reading(settings) as cluster:

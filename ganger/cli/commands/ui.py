@@ -16,10 +16,11 @@ import click
 
 from ganger.api.auth.server_options import ServerOptions
 from ganger.cli import options
-from ganger.cli.console import print_logs_as_notes, print_note
-from ganger.cli.errors import CannotDo
-from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.stop_signals import Shutdown, signals_as_interrupt
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import print_logs_as_notes, print_note
+from ganger.questions.settings import DEFAULT_CLUSTER, ObservedCluster, Settings
 
 if TYPE_CHECKING:
     from ganger.domain.workloads.jobs.job_kind import JobKind
@@ -52,8 +53,8 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         _require_stored_cluster(settings)
     from ganger.api.listening import listener_url
     from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
-    from ganger.cli.observing import open_saved_or_running_cluster
     from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
+    from ganger.questions.observing import open_saved_or_running_cluster
 
     logging.basicConfig(format="%(message)s")  # of the server's log, only warnings
     with signals_as_interrupt(), ExitStack() as opened:
@@ -97,7 +98,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
 
 def _require_stored_cluster(settings: Settings) -> None:
     """Raise an error before an address is printed, unless the store exists and has the cluster."""
-    from ganger.cli.open_cluster import open_log
+    from ganger.questions.open_cluster import open_log
     from ganger.store.errors import StoreMissing
 
     try:
@@ -117,8 +118,8 @@ def _prepare_live_recorder(
 
     None if the user may not watch the Pods.
     """
-    from ganger.cli.open_cluster import open_for_writing
     from ganger.domain.workloads.read_scope import summarize_missing_rights
+    from ganger.questions.open_cluster import open_for_writing
     from ganger.record.recorder import Recorder
     from ganger.sources.api_server.client import ApiClient
     from ganger.sources.api_server.opening import resolve_cluster_access

@@ -5,19 +5,26 @@ from click.core import ParameterSource
 
 from ganger.cli import options
 from ganger.cli.commands.delete import object_named_by_manifest
-from ganger.cli.console import current_screen, print_json, print_note, print_text, staleness_notes
-from ganger.cli.manifest_files import Manifests, add_location_to_errors, read_configuration, read_manifests
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import current_screen, print_json, print_text, staleness_notes
+from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import open_question_backend
-from ganger.cli.source.changes import (
+from ganger.cli.source.flags import hint_command
+from ganger.history.times.moments import parse_duration_us
+from ganger.questions.manifest_files import (
+    Manifests,
+    add_location_to_errors,
+    read_configuration,
+    read_manifests,
+)
+from ganger.questions.notes import print_note
+from ganger.questions.requested_changes import (
     RequestedChanges,
     WhatIfOptions,
     parse_node_changes,
     read_change_manifests,
 )
-from ganger.cli.source.flags import hint_command
-from ganger.cli.targets import NamedObject, parse_named_targets
-from ganger.history.times.moments import parse_duration_us
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NamedObject, parse_named_targets
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
 from ganger.whatif.overall_result import would_all_jobs_start
 from ganger.whatif.whatif import DEADLINE_S

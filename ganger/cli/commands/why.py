@@ -8,12 +8,14 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, print_json_or_yaml, print_note, print_text, staleness_notes
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.console import current_screen, print_json_or_yaml, print_text, staleness_notes
+from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.flags import DurationParam
 from ganger.cli.source.namespace_hints import print_namespace_hints
-from ganger.cli.targets import NameQuery, scope_cluster_read_to_target, split_name
+from ganger.questions.notes import print_note
+from ganger.questions.settings import Settings
+from ganger.questions.targets import NameQuery, scope_cluster_read_to_target, split_name
 from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
 
 if TYPE_CHECKING:

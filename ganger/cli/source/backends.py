@@ -4,15 +4,18 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
-from ganger.cli.moments import parse_moment_option
-from ganger.cli.settings import Settings
+import click
+
 from ganger.cli.source.namespace_hints import explaining_unknown_namespace
+from ganger.questions.moments import parse_moment_option
+from ganger.questions.settings import Settings
+from ganger.questions.source import open_source
 
 if TYPE_CHECKING:
     from ganger.cli.source.local import LocalObjectReader
-    from ganger.cli.source.local_questions import LocalQuestions
     from ganger.cli.source.remote import RemoteObjectReader
     from ganger.cli.source.remote_questions import RemoteQuestions
+    from ganger.questions.local_questions import LocalQuestions
     from ganger.worker.cluster import Cluster
 
 Objects: TypeAlias = "LocalObjectReader | RemoteObjectReader"
@@ -52,7 +55,7 @@ def open_question_backend(
         with explaining_unknown_namespace(questions.source):
             yield questions
         return
-    from ganger.cli.source.local_questions import LocalQuestions
+    from ganger.questions.local_questions import LocalQuestions
 
     with open_for_reading(settings, writable=writable) as cluster:
         yield LocalQuestions(cluster)
@@ -60,17 +63,13 @@ def open_question_backend(
 
 @contextmanager
 def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator["Cluster"]:
-    """Open the cluster given by `-f` or `--context`, else the stored one, read-only unless `writable`.
-
-    Raises StoreMissing, and CannotDo if the stored cluster has no events.
-    """
-    if settings.observed is not None:
-        from ganger.cli.observing import open_saved_or_running_cluster
-
-        opened = open_saved_or_running_cluster(settings.observed, settings.declarations)
-    else:
-        from ganger.cli.open_cluster import open_stored_cluster
-
-        opened = open_stored_cluster(settings, writable=writable)
+    """Do as `open_source`, for the options of the running command."""
+    opened = open_source(settings, writable=writable, for_the_past=_asks_about_the_past())
     with opened as cluster, explaining_unknown_namespace(cluster):
         yield cluster
+
+
+def _asks_about_the_past() -> bool:
+    """Return whether the running command has `--at` or `--until`, and so needs no present state."""
+    command = click.get_current_context(silent=True)
+    return command is not None and any(command.params.get(name) for name in ("at", "until"))

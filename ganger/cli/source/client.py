@@ -15,11 +15,7 @@ from urllib.parse import SplitResult, quote, urlencode
 import msgspec
 from urllib3 import BaseHTTPResponse
 
-from ganger.cli.console import warn
-from ganger.cli.errors import CannotDo, FromServer
-from ganger.cli.moments import resolve_local_time_by_clock
-from ganger.cli.open_cluster import check_cluster_name
-from ganger.cli.settings import DEFAULT_CLUSTER
+from ganger.cli.errors import FromServer
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.kube.kinds import NAMESPACE, Kind
@@ -32,6 +28,11 @@ from ganger.history.history import HistoryEntry, to_history_entries
 from ganger.history.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.history.timeline import Timeline
+from ganger.questions.errors import CannotDo
+from ganger.questions.moments import resolve_local_time_by_clock
+from ganger.questions.notes import warn
+from ganger.questions.open_cluster import check_cluster_name
+from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body

@@ -15,10 +15,11 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from ganger.cli.errors import CannotDo, FromServer
-from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings, is_store_file
+from ganger.cli.errors import FromServer
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.url_masking import mask_secrets
+from ganger.questions.errors import CannotDo, WrongUse
+from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings, is_store_file
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
 _OPTIONS: Final = {
@@ -90,6 +91,8 @@ def _wrap_with_store_options(
             context.obj = replace(settings, **store_options, observed=observed)
         try:
             return callback(**options)
+        except WrongUse as error:
+            raise click.UsageError(str(error), context) from error
         except GangerError as error:
             message = add_source_to_hints(str(error))
             if message == str(error) or isinstance(error, FromServer):

@@ -5,16 +5,17 @@ from contextlib import contextmanager
 from difflib import get_close_matches
 from typing import Final
 
-from ganger.cli.console import print_note
-from ganger.cli.errors import CannotDo, FromServer
+from ganger.cli.errors import FromServer
 from ganger.cli.source.backends import Questions
-from ganger.cli.source.local_questions import LocalQuestions
-from ganger.cli.targets import NameQuery, split_name
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.history.lookup.made_by import is_workload_kind
+from ganger.questions.errors import CannotDo
+from ganger.questions.local_questions import LocalQuestions
+from ganger.questions.notes import print_note
+from ganger.questions.targets import NameQuery, split_name
 
 _MAX_SUGGESTIONS: Final = 10
 

@@ -2,16 +2,16 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.cli.named_objects import find_object
 from ganger.cli.options import is_option_given
 from ganger.cli.source.objects import ApiObject
-from ganger.cli.targets import NamedObject, is_single_name, parse_named_targets
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found_error
 from ganger.history.history import HistoryEntry, object_history
 from ganger.history.kube_events import as_core_v1_event, events_about_pod, recent_events
 from ganger.history.lookup.find import not_found_with_hint
 from ganger.history.times.moments import Moment
+from ganger.questions.named_objects import find_object
+from ganger.questions.targets import NamedObject, is_single_name, parse_named_targets
 from ganger.tables.printer_columns import CellTable, build_table
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import TableFacts, collect_computed_column_values

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from ganger.cli.console import print_note
 from ganger.cli.errors import FromServer
-from ganger.cli.settings import DEFAULT_NAMESPACE
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import NAMESPACE, POD, POD_GROUP
 from ganger.domain.kube.wording import HIDDEN, nearest_name
+from ganger.questions.notes import print_note
+from ganger.questions.settings import DEFAULT_NAMESPACE
 
 if TYPE_CHECKING:
     from ganger.cli.source.client import Client

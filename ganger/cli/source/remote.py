@@ -4,10 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ganger.cli.errors import FromServer
-from ganger.cli.settings import DEFAULT_NAMESPACE
 from ganger.cli.source.client import Client, ObjectListResponse, kube_api_path
 from ganger.cli.source.objects import ApiObject, RequestResult
-from ganger.cli.targets import NamedObject, parse_named_targets
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import to_milli, to_whole_units
@@ -15,6 +13,8 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.history.history import HistoryEntry
+from ganger.questions.settings import DEFAULT_NAMESPACE
+from ganger.questions.targets import NamedObject, parse_named_targets
 from ganger.tables.printer_columns import CellTable, Header
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import TableFacts, pod_group_row_values, table_needs_cluster_state

@@ -5,10 +5,11 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, BinaryIO
 
-from ganger.cli.console import progress_bar, warn
-from ganger.cli.errors import CannotDo, FromServer
+from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client
-from ganger.cli.targets import PeriodQuery
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import progress_bar, warn
+from ganger.questions.targets import PeriodQuery
 from ganger.sources.http_client.transport import NoAnswer
 from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.errors import BadArchive

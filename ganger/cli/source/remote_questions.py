@@ -4,15 +4,16 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from ganger.cli.errors import CannotDo, FromServer
-from ganger.cli.named_objects import split_name_if_job_kind
+from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client
-from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
 from ganger.history.history import HistoryEntry
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.rejections import Paging, RejectionFilter
+from ganger.questions.errors import CannotDo
+from ganger.questions.named_objects import split_name_if_job_kind
+from ganger.questions.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
@@ -21,7 +22,7 @@ from ganger.why.operations.items import Changes
 from ganger.why.story.items import StoryPage
 
 if TYPE_CHECKING:
-    from ganger.cli.source.changes import WhatIfOptions
+    from ganger.questions.requested_changes import WhatIfOptions
 
 
 class RemoteQuestions:

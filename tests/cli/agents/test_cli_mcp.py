@@ -13,8 +13,8 @@ import pytest
 import yaml
 
 from ganger.cli.agents.tools import to_compact_json, truncate_to_fit
-from ganger.cli.source.cached_source import LIST_CACHE_TTL_S
 from ganger.domain.kube.kinds import NODE
+from ganger.questions.source import LIST_CACHE_TTL_S
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.agent import in_process, over_stdio

@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from ganger.cli.console import print_note
+from ganger.cli.console import StderrDisplay
 from ganger.domain.admission.documents import read_documents
 from ganger.tables.object_output import format_json_or_yaml
 from support.objects.build import node, pod
@@ -45,7 +45,7 @@ def test_cluster_message_cannot_inject_lines_or_control_characters(ganger, saved
 
 
 def test_continuation_lines_of_a_note_get_a_bar_prefix(capsys):
-    print_note("a\nerror: b\u202e")
+    StderrDisplay().show_note("a\nerror: b\u202e")
     assert capsys.readouterr().err == "a\n  | error: b\ufffd\n"
 
 

@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from ganger.cli.console import PIPE, Screen, current_screen, print_note
+from ganger.cli.console import PIPE, Screen, StderrDisplay, current_screen
 from ganger.cli.text.lines import TextLines, truncate_line, wrap_lines
 from ganger.cli.text.tables import add_listing_table, add_table
 from support.objects.saved import saved_clusters
@@ -168,7 +168,7 @@ def test_wrapping_never_splits_the_not_tested_marker():
 
 def test_wrapped_continuation_lines_of_a_note_all_get_the_bar_prefix(capsys, monkeypatch):
     monkeypatch.setenv("COLUMNS", "40")
-    print_note("a\n" + "error: b " * 9)
+    StderrDisplay().show_note("a\n" + "error: b " * 9)
     _, *further = capsys.readouterr().err.splitlines()
     assert len(further) > 1
     assert all(each.startswith("  | ") for each in further)

@@ -10,7 +10,7 @@ from mcp import Client, StdioServerParameters
 from ganger.cli.agents.server import AgentServer
 from ganger.cli.agents.source import ServedSource
 from ganger.cli.agents.tools import Tools
-from ganger.cli.settings import ObservedCluster, Settings
+from ganger.questions.settings import ObservedCluster, Settings
 from support.commands.forking import python
 from support.commands.serving import GANGER
 

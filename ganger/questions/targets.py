@@ -4,10 +4,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
-import click
-
-from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.kinds import Kind, find_kind, kind_named
+from ganger.questions.errors import WrongUse
+from ganger.questions.settings import ObservedCluster
 
 
 class NamedObject(NamedTuple):
@@ -52,7 +51,7 @@ def split_name(words: tuple[str, ...]) -> NameParts:
     if len(parts) == 1 and parts[0] and find_kind(parts[0]) is None:
         return NameParts(None, None, parts[0])
     if len(words) > 2 or len(parts) not in (2, 3) or not all(parts):
-        raise _usage_error("give one object: KIND/NAME, KIND/NAMESPACE/NAME or a name")
+        raise WrongUse("give one object: KIND/NAME, KIND/NAMESPACE/NAME or a name")
     return NameParts(parts[0], parts[1] if len(parts) == 3 else None, parts[-1])
 
 
@@ -66,7 +65,7 @@ def parse_target(words: tuple[str, ...], namespace: str) -> NamedObject:
     """Parse exactly one `KIND NAME` or `KIND/NAME`. Raises NotFound for an unknown kind."""
     targets = parse_named_targets(words, namespace)
     if len(targets) != 1:
-        raise _usage_error("give one object: KIND NAME or KIND/NAME")
+        raise WrongUse("give one object: KIND NAME or KIND/NAME")
     (target,) = targets
     return target
 
@@ -77,7 +76,7 @@ def parse_named_targets(
     """The objects in `KIND NAME…` or `KIND/NAME…`. Raises NotFound for an unknown kind."""
     targets = parse_targets(words, namespace, find)
     if not all(target.name for target in targets):
-        raise _usage_error("give objects as KIND NAME or KIND/NAME")
+        raise WrongUse("give objects as KIND NAME or KIND/NAME")
     return targets
 
 
@@ -90,7 +89,7 @@ def parse_targets(
     a name, and raises NotFound if there is none.
     """
     if not words:
-        raise _usage_error("give objects as KIND NAME or KIND/NAME")
+        raise WrongUse("give objects as KIND NAME or KIND/NAME")
     if "/" not in words[0]:
         kinds = [find(name) for name in words[0].split(",")]
         return [
@@ -100,7 +99,7 @@ def parse_targets(
     for word in words:
         kind, _, name = word.partition("/")
         if not name:
-            raise _usage_error(f"{word!r} is not of the form KIND/NAME")
+            raise WrongUse(f"{word!r} is not of the form KIND/NAME")
         targets.append(_parse_namespaced_name(find(kind), namespace, name))
     return targets
 
@@ -110,12 +109,8 @@ def _parse_namespaced_name(kind: Kind, namespace: str, text: str) -> NamedObject
     if not slash:
         return NamedObject(kind, namespace, name)
     if not prefix or not name or "/" in prefix or not kind.namespaced:
-        raise _usage_error(f"'{kind.singular}/{text}' is not of the form KIND/NAME or KIND/NAMESPACE/NAME")
+        raise WrongUse(f"'{kind.singular}/{text}' is not of the form KIND/NAME or KIND/NAMESPACE/NAME")
     return NamedObject(kind, prefix, name)
-
-
-def _usage_error(text: str) -> click.UsageError:
-    return click.UsageError(text, click.get_current_context(silent=True))
 
 
 def scope_cluster_read_to_target(

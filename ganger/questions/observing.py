@@ -8,10 +8,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from ganger.cli.archives import display_name_of, rereadable_path
-from ganger.cli.console import ProgressBar, format_kind_counts, print_note, progress_bar
-from ganger.cli.errors import CannotDo
-from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
@@ -23,6 +19,10 @@ from ganger.domain.workloads.read_scope import (
     summarize_missing_rights,
 )
 from ganger.history.times.moments import Moment as LogMoment
+from ganger.questions.archives import display_name_of, rereadable_path
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import ProgressBar, format_kind_counts, print_note, progress_bar
+from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.merge_lists import diff_object_lists
 from ganger.sources.reading.observation_source import ObservationSource, ReadTally
@@ -86,7 +86,7 @@ def _cluster_from_sources(
 ) -> Cluster:
     """Read files or an API server into a temporary cluster. The raw objects are freed on return."""
     with (
-        progress_bar("reading") if _is_slow_to_read(observed) else nullcontext(ProgressBar("", None)) as bar,
+        progress_bar("reading") if _is_slow_to_read(observed) else nullcontext(ProgressBar()) as bar,
         _gc_disabled(),
     ):
         tally, clock = ReadTally(on_count=bar, declarations=declarations), VirtualClock(0)

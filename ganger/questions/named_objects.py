@@ -4,11 +4,11 @@ from collections.abc import Iterable, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from ganger.cli.console import print_note
-from ganger.cli.targets import NamedObject, NameParts, split_name
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, find_kind
 from ganger.domain.kube.wording import count_noun
+from ganger.questions.notes import print_note
+from ganger.questions.targets import NamedObject, NameParts, split_name
 
 if TYPE_CHECKING:
     from ganger.domain.state.state import State

@@ -5,12 +5,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import click
-
-from ganger.cli.console import print_note, progress_bar, warn
-from ganger.cli.errors import CannotDo
-from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import print_note, progress_bar, warn
+from ganger.questions.settings import Settings
 from ganger.store.catalog import stream_names
 from ganger.store.damage import mark_suspected_damage, remember_damage
 from ganger.store.engine import Store, is_current_and_writable, open_store
@@ -21,15 +19,15 @@ from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
 
 @contextmanager
-def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
+def open_stored_cluster(
+    settings: Settings, *, writable: bool = False, for_the_past: bool = False
+) -> Iterator[Cluster]:
     """Open an existing cluster of the store, read-only unless `writable`.
 
-    Raises StoreMissing, and CannotDo if it has no events.
+    `for_the_past` is as for `Cluster.open`. Raises StoreMissing, and CannotDo if it has no events.
     """
     with open_configured_store(settings, create=False, writable=writable) as store:
-        cluster = Cluster.open(
-            store, settings.cluster, clock=SystemClock(), for_the_past=_asks_about_the_past()
-        )
+        cluster = Cluster.open(store, settings.cluster, clock=SystemClock(), for_the_past=for_the_past)
         cluster.refresh_if_empty()
         if cluster.state.position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
@@ -37,12 +35,6 @@ def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterat
             cluster.clock = VirtualClock(cluster.state.at)  # an imported cluster's clock is at its last event
         yield cluster
         _print_cluster_notes(cluster)
-
-
-def _asks_about_the_past() -> bool:
-    """Return whether the running command has `--at` or `--until`, and so needs no present state."""
-    command = click.get_current_context(silent=True)
-    return command is not None and any(command.params.get(name) for name in ("at", "until"))
 
 
 @contextmanager

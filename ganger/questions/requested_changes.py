@@ -8,11 +8,6 @@ from typing import Any, NamedTuple
 
 from msgspec import structs
 
-from ganger.cli.errors import CannotDo
-from ganger.cli.manifest_files import Manifests, PastedText, add_location_to_errors, read_manifests
-from ganger.cli.named_objects import require_objects_exist
-from ganger.cli.settings import ObservedCluster, Settings
-from ganger.cli.targets import NamedObject
 from ganger.domain.admission.documents import Document
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Manifest
@@ -22,6 +17,11 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_with
 from ganger.domain.workloads.kubectl_apply import find_crd, validate_kinds_installed
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
+from ganger.questions.errors import CannotDo
+from ganger.questions.manifest_files import Manifests, PastedText, add_location_to_errors, read_manifests
+from ganger.questions.named_objects import require_objects_exist
+from ganger.questions.settings import ObservedCluster, Settings
+from ganger.questions.targets import NamedObject
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork
 from ganger.whatif.node_changes import NodeChanges, NodeCopies

@@ -6,8 +6,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import click
-
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
 if TYPE_CHECKING:
@@ -16,6 +14,8 @@ if TYPE_CHECKING:
 DEFAULT_STORE = "ganger.db"
 DEFAULT_CLUSTER = "default"
 DEFAULT_NAMESPACE = "default"
+STDIO_PATH = Path("-")
+"""The file name that means standard input or output."""
 _SQLITE_HEADER = b"SQLite format 3\0"
 
 
@@ -68,6 +68,3 @@ def is_store_file(files: Sequence[Path]) -> bool:
         return False
     with files[0].open("rb") as file:
         return file.read(len(_SQLITE_HEADER)) == _SQLITE_HEADER
-
-
-pass_settings = click.make_pass_decorator(Settings)

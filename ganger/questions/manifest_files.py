@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, overload
 
 from msgspec.structs import replace
 
-from ganger.cli.console import format_kind_counts, print_note, warn
-from ganger.cli.errors import CannotDo
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import format_kind_counts, print_note, warn
 from ganger.sources.saved.reader import read_saved_files
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import reject_log_or_backup

@@ -10,9 +10,6 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-import click
-
-from ganger.cli.console import print_note
 from ganger.domain.errors import Expired
 from ganger.history.times.written_times import (
     AGE,
@@ -21,6 +18,8 @@ from ganger.history.times.written_times import (
     parse_human_time,
     parse_seconds_ago,
 )
+from ganger.questions.errors import InvalidOption
+from ganger.questions.notes import print_note_once
 
 if TYPE_CHECKING:
     from ganger.history.times.moments import Moment
@@ -37,36 +36,18 @@ _END_OF_LEAP_YEAR = datetime(2000, 12, 31, tzinfo=UTC)
 """Stands for the present until the source is open. Each date without a year has occurred by then."""
 
 
-class MomentParam(click.ParamType):
-    """An option for a log position, time or age."""
-
-    name = "MOMENT"
-
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Check the form of `value`, and write an age as stores and servers accept it."""
-        if (seconds := parse_seconds_ago(value)) is not None:
-            return f"-{seconds}s"
-        try:
-            is_time = parse_human_time(value, _END_OF_LEAP_YEAR, UTC) is not None
-        except ValueError as error:
-            self.fail(f"{value!r}: {error}", param, ctx)
-        if not is_time and STORE_MOMENT_PATTERN.fullmatch(value) is None:
-            self.fail(f"{value!r} must be {MOMENT_FORMS_TEXT}", param, ctx)
-        # Servers of earlier releases take an age only with its minus.
-        return f"-{value.removeprefix('-')}" if AGE.fullmatch(value) else value
-
-
-class RetentionParam(click.ParamType):
-    name = "AGE"
-
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """Return `value` in microseconds."""
-        from ganger.history.times.moments import parse_duration_us
-
-        try:
-            return parse_duration_us(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
-        except ValueError as error:
-            self.fail(f"{value!r} {error}", param, ctx)
+def normalize_moment(text: str) -> str:
+    """Check the form of a moment, and write an age as stores and servers accept it. Raises ValueError."""
+    if (seconds := parse_seconds_ago(text)) is not None:
+        return f"-{seconds}s"
+    try:
+        is_time = parse_human_time(text, _END_OF_LEAP_YEAR, UTC) is not None
+    except ValueError as error:
+        raise ValueError(f"{text!r}: {error}") from error
+    if not is_time and STORE_MOMENT_PATTERN.fullmatch(text) is None:
+        raise ValueError(f"{text!r} must be {MOMENT_FORMS_TEXT}")
+    # Servers of earlier releases take an age only with its minus.
+    return f"-{text.removeprefix('-')}" if AGE.fullmatch(text) else text
 
 
 def parse_moment_option(
@@ -129,12 +110,7 @@ def resolve_local_time_by_clock(read_clock: Callable[[], datetime], text: str, o
 
 def _echo_once(text: str, meant: datetime) -> None:
     """Print how a time was understood, unless this command has printed that already."""
-    note = f"{text} is {_format_local_time(meant)}"
-    context = click.get_current_context(silent=True)
-    printed = set() if context is None else context.meta.setdefault(__name__, set())
-    if note not in printed:
-        printed.add(note)
-        print_note(note)
+    print_note_once(f"{text} is {_format_local_time(meant)}")
 
 
 @contextmanager
@@ -142,8 +118,7 @@ def _reraise_as_usage_error(text: str | None, option: str) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
-        context = click.get_current_context(silent=True)
-        raise click.BadParameter(f"{text!r} {error}", context, param_hint=option) from error
+        raise InvalidOption(option, f"{text!r} {error}") from error
 
 
 def _format_local_time(moment: datetime) -> str:

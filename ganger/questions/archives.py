@@ -8,11 +8,10 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import IO, TYPE_CHECKING
 
-from ganger.cli.console import progress_bar
-from ganger.cli.errors import CannotDo
-from ganger.cli.options import STDIO_PATH
-from ganger.cli.settings import Settings
 from ganger.domain.errors import CorruptLog
+from ganger.questions.errors import CannotDo
+from ganger.questions.notes import progress_bar
+from ganger.questions.settings import STDIO_PATH, Settings
 from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
@@ -81,7 +80,7 @@ def display_name_of(file: Path) -> str:
 
 def require_empty_cluster_log(settings: Settings) -> None:
     """Raise StreamNotEmpty if the cluster has events. Call it before reading a long file."""
-    from ganger.cli.open_cluster import open_configured_store
+    from ganger.questions.open_cluster import open_configured_store
     from ganger.store.errors import StoreMissing, StreamNotEmpty
     from ganger.store.log import EventLog
 
@@ -93,7 +92,7 @@ def require_empty_cluster_log(settings: Settings) -> None:
 
 def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     """Import an exported log, after all its events were validated."""
-    from ganger.cli.open_cluster import build_caches_or_warn, open_configured_store
+    from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
     from ganger.replay.exporting.validate_log import validate_log
     from ganger.replay.replay import ArchivedLog
     from ganger.store.files.compression import open_archive, read_lines

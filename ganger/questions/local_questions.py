@@ -5,22 +5,22 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ganger.cli.console import progress_bar
-from ganger.cli.moments import parse_moment_option, parse_time_option, resolve_local_time
-from ganger.cli.named_objects import find_job_or_object, find_object, split_name_if_job_kind
-from ganger.cli.targets import NameQuery, PeriodQuery, split_name
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
+from ganger.questions.moments import parse_moment_option, parse_time_option, resolve_local_time
+from ganger.questions.named_objects import find_job_or_object, find_object, split_name_if_job_kind
+from ganger.questions.notes import progress_bar
+from ganger.questions.targets import NameQuery, PeriodQuery, split_name
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.cli.source.changes import WhatIfOptions
     from ganger.domain.describing.queue_listing import QueueListing
     from ganger.history.excerpt import Excerpt
     from ganger.history.history import HistoryEntry
     from ganger.history.log_pages import LogPage
     from ganger.history.rejection_items import RejectionCounts, RejectionPage
     from ganger.history.rejections import Paging, RejectionFilter
+    from ganger.questions.requested_changes import WhatIfOptions
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
     from ganger.whatif.whatif import WhatIf
