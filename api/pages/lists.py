@@ -8,9 +8,10 @@ from typing import NamedTuple, TypeVar
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.gang_states import GangState, GangStates
 from ganger.api.pages.paging import Pager, paginate
-from ganger.domain.describing.queue_listing import BINDING
+from ganger.domain.describing.queue_listing import BINDING, shown_lane_of
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.why.explaining.question import members_awaiting_binding
 
@@ -124,15 +125,19 @@ def _pod_state(state: State, pod: Pod, now: int) -> str:
         return "Terminating"
     if pod.key in state.assumed:
         return BINDING
-    lane = state.lane_of(pod, now)
-    return pod.phase if lane is None else lane.value
+    entity = state.entity_of(pod)
+    if entity is None:
+        return pod.phase
+    lane = shown_lane_of(state, entity, now)
+    # Beside `Running`, `active` would read as if the Pod ran.
+    return pod.phase if lane is Lane.ACTIVE else lane.value
 
 
 def _queue_state_text(state: State, group: Group, now: int) -> str:
     """Return the group's state in the scheduling queue, else `binding` or an empty text."""
     waiting = state.entity_of_group(group.kind, group.key)
     if waiting is not None:
-        return state.queue.lane_of(waiting, now).value
+        return shown_lane_of(state, waiting, now).value
     return BINDING if members_awaiting_binding(state, group) else ""
 
 

@@ -52,7 +52,7 @@ def next_try_us(state: State, entity: Entity, now: int) -> int | None:
     match state.queue.lane_of(entity, now):
         case Lane.ACTIVE:
             return now
-        case Lane.BACKOFF:
+        case Lane.BACKOFF if state.queue.is_woken(entity):
             return entity.due_us
         case _:
             return None

@@ -83,6 +83,17 @@ def list_queue(state: State, now: int) -> QueueListing:
     )
 
 
+def shown_lane_of(state: State, entity: Entity, now: int) -> Lane:
+    """Return the queue state that users see.
+
+    Another scheduler does not report a retry that fails again, so the fold leaves a woken entity active for
+    ever. That scheduler's last refusal counts instead.
+    """
+    if state.is_observe_only and entity.rejected and entity.gate is None:
+        return Lane.UNSCHEDULABLE
+    return state.queue.lane_of(entity, now)
+
+
 def queue_sort_key(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
     """Return the key function that sorts queued Pods and gangs into scheduling order."""
     if state.policy is None:
@@ -125,8 +136,12 @@ def describe_next_try(state: State, entity: Entity, lane: Lane, now: int) -> str
     match lane:
         case Lane.ACTIVE:
             return "in the order of the queue"
-        case Lane.BACKOFF if not is_preemptor_without_backoff(state, entity):
+        case Lane.BACKOFF if is_preemptor_without_backoff(state, entity):
+            return describe_retry_trigger(state, entity, now)
+        case Lane.BACKOFF if state.queue.is_woken(entity):
             return "when its backoff ends"
+        case Lane.BACKOFF:
+            return f"after its backoff, and only {describe_retry_trigger(state, entity, now)}"
         case _:
             return describe_retry_trigger(state, entity, now)
 

@@ -76,7 +76,7 @@ def _group_row_values_by_key(
     state: "State", kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
     from ganger.domain.describing.figures import VerdictKind
-    from ganger.domain.describing.queue_listing import BINDING
+    from ganger.domain.describing.queue_listing import BINDING, shown_lane_of
     from ganger.domain.state.queue import Lane
     from ganger.why.explaining.question import (
         Question,
@@ -97,7 +97,7 @@ def _group_row_values_by_key(
         if entity is None and ended is None:
             ended = count_ended_pods_by_group(state)
         verdict = group_verdict(question, group, entity, ended or Counter())
-        lane = None if entity is None else state.queue.lane_of(entity, now).value
+        lane = None if entity is None else shown_lane_of(state, entity, now).value
         if entity is None and group.foreign and verdict is VerdictKind.GATED:
             lane = Lane.GATED.value
         elif entity is None and binding and not binding.isdisjoint(state.leaf_group_keys(kind.name, key)):

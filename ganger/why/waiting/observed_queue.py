@@ -21,6 +21,7 @@ from ganger.domain.describing.queue_listing import (
     describe_retry_trigger,
     list_queue,
     queue_sort_key,
+    shown_lane_of,
 )
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Stage
@@ -33,7 +34,6 @@ from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.gaps import describe_gaps_at
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
@@ -139,8 +139,7 @@ def _with_observed_queue_state(state: State, waiter: QueuedEntity) -> QueuedEnti
             return replace(
                 waiter, lane=BINDING, due=None, waits_for=describe_assumed_pod(pod, found.waits_for)
             )
-    # The objects after it in a list are no changes.
-    if entity.rejected and is_snapshot_without_history(state):
+    if shown_lane_of(state, entity, state.at) is Lane.UNSCHEDULABLE:
         return replace(
             waiter,
             lane=Lane.UNSCHEDULABLE,

@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.domain.describing.next_try import next_try_us
 from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, group, node, pod
@@ -100,6 +101,22 @@ def test_unschedulable_entry_names_the_changes_that_trigger_a_retry(
 
 
 def test_active_entry_waits_for_its_turn_and_backoff_entry_for_its_timer() -> None:
-    story = MemoryLog(TIGHT, group("g", 1), pod("g-0", cpu="2", group="g")).decide().add(pod("p"))
+    story = MemoryLog(TIGHT, group("g", 1), pod("g-0", cpu="2", group="g")).decide()
+    story.add(pod("p"), node("new"))
     told = {waiter.lane: waiter.waits_for for waiter in list_queue(story.state, story.now).waiters}
     assert told == {"active": "in the order of the queue", "backoff": "when its backoff ends"}
+
+
+@pytest.mark.parametrize("changes", [[], [node("new")]], ids=["no change", "a new node"])
+def test_an_attempt_after_the_backoff_is_promised_only_if_it_comes(changes: list[Manifest]) -> None:
+    story = MemoryLog(TIGHT, group("g", 1), pod("g-0", cpu="2", group="g")).decide().add(*changes)
+    entity = story.state.queue.entities["PodGroup/default/g"]
+    (in_backoff,) = list_queue(story.state, story.now).waiters
+    (later,) = list_queue(story.state, entity.due_us).waiters
+    promise = in_backoff.waits_for, next_try_us(story.state, entity, story.now)
+    if changes:
+        assert later.lane == "active"
+        assert promise == ("when its backoff ends", entity.due_us)
+    else:
+        assert later.lane == "unschedulable"
+        assert promise == (f"after its backoff, and only {later.waits_for}", None)
