@@ -114,6 +114,7 @@ def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str
     by_cause = f" ({'; '.join(parts)})" if len(report.stops_in_window) > 1 else ""
     lost = f"{at_least}{hours} GPU-hours of earlier work{by_cause}"
     yield f"Without checkpoints, the stops in that time lost {lost}."
+    yield "That counts all Pods that a stop interrupted, not only those that failed or were preempted."
 
 
 def _describe_wasted_gpu_hours(report: Report) -> str:
@@ -124,7 +125,7 @@ def _describe_wasted_gpu_hours(report: Report) -> str:
     return (
         f"{format_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
         f"{before_start} were allocated to jobs that had not started yet, "
-        f"and {format_hours(hours.lost_to_preemption)} were lost to preemption."
+        f"and {format_hours(hours.lost_to_preemption)} were allocated to Pods that were later preempted."
     )
 
 

@@ -67,7 +67,7 @@ class GpuHours(msgspec.Struct, frozen=True, rename="camel"):
     allocated_before_start: float
     """The part of `allocated` that jobs had before their first start."""
     lost_to_preemption: float
-    """The part of `allocated` that ended in a preemption."""
+    """The part of `allocated` of the Pods that were later preempted, without their jobs' other Pods."""
     on_nodes_not_ready: float = 0
     """The part of `allocatable` on nodes that were not ready."""
     on_cordoned_nodes: float = 0
@@ -166,7 +166,8 @@ class StopsInWindow(msgspec.Struct, frozen=True, rename="camel", gc=False):
     jobs: int
     """How many jobs they stopped."""
     gpu_hours_lost: float
-    """What the stopped Pods had had since their binding or their last stop, also before the window."""
+    """What all Pods that the stops interrupted had had since their binding or their last stop, also before
+    the window. Unlike `lostToPreemption`, it includes the Pods that went down with a preempted Pod."""
     at_least: bool = False
     """True if `gpuHoursLost` is a lower bound, since the past of a job or the time of a stop is missing."""
     undated: int = 0

@@ -64,7 +64,7 @@ def test_report_totals_and_summary_match_hand_computed_example():
         "Jobs spent 50% of the waits in a queue, 30% in scheduling, and 20% in startup.",
         (
             "8.00 GPU-hours were idle while jobs waited, 14.0 were allocated to jobs that had "
-            "not started yet, and 24.0 were lost to preemption."
+            "not started yet, and 24.0 were allocated to Pods that were later preempted."
         ),
     ]
 
