@@ -1,4 +1,4 @@
-"""The list on the first page: the jobs of `why -A`, and then those that run."""
+"""The list on the first page: the jobs of `why -A`, which wait or are idle, and then those that run."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -11,7 +11,7 @@ from ganger.api.access import Right, user_access_of
 from ganger.api.clusters import ServedCluster
 from ganger.api.pages.frame import At, PageFrame
 from ganger.api.pages.gantt import longest_waits_template_values
-from ganger.api.pages.key_figures import KeyFigure
+from ganger.api.pages.key_figures import KeyFigure, cluster_usage_figures
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.routers.why import visible_unstarted_jobs
 from ganger.domain.describing.contention import pod_start_time
@@ -22,10 +22,10 @@ from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import by_count, format_gpus, gpu_noun
+from ganger.domain.state.state import State
 from ganger.why.case.case import Case
-from ganger.why.case.job_gpus import total_gpus_of_pods
 from ganger.why.checks.started import job_pod_counts
-from ganger.why.waiting.many_jobs import counted_pods
+from ganger.why.waiting.many_jobs import gpu_split_of
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 JOBS_PER_PAGE: Final = 50
@@ -56,6 +56,16 @@ class _JobListRow(NamedTuple):
     gpus: float
     cause: ShownFinding | None = None
     outlook: Outlook | None = None
+    gpus_in_use: float = 0
+    waiting_gpus: float = 0
+
+    @property
+    def is_idle(self) -> bool:
+        return self.outlook is Outlook.IDLE
+
+    @property
+    def waits(self) -> bool:
+        return self.cause is not None and not self.is_idle
 
     def with_age_increased(self, time: int) -> "_JobListRow":
         return self if self.age is None else self._replace(age=self.age + time)
@@ -65,6 +75,20 @@ class _JobListRow(NamedTuple):
         if self.cause and self.cause.code == Code.CONTROLLER_CHECK_FAILED:
             return "not known"
         return format_gpus(self.gpus)
+
+    @property
+    def gpu_notes(self) -> list[str]:
+        """Return how many GPUs are in use and waiting, unless the heading of the row's table says that."""
+        all_wait = self.waits and self.waiting_gpus == self.gpus
+        all_run = self.cause is None and not self.waiting_gpus
+        if all_wait or all_run:
+            return []
+        notes = []
+        if self.gpus_in_use:
+            notes.append(f"{format_gpus(self.gpus_in_use)} in use")
+        if not self.is_idle:
+            notes.append(f"{format_gpus(self.waiting_gpus)} waiting")
+        return notes
 
     @property
     def first_fact(self) -> str:
@@ -99,27 +123,38 @@ class _CheckedJobs(NamedTuple):
 
     jobs: UnstartedJobs
     rows: Sequence[_JobListRow]
+    usage: Sequence[KeyFigure]
     rights: Mapping[Right, bool]
 
 
 class JobListPage:
     """Computes the template values of the home page: the job list first, then the longest waits."""
 
-    def __init__(self, request: Request, served: ServedCluster, page: PageFrame, query: JobsQuery) -> None:
+    def __init__(
+        self, request: Request, served: ServedCluster, page: PageFrame, query: JobsQuery, state: State
+    ) -> None:
         self._request, self._served, self._page, self._query = request, served, page, query
+        self._state = state
         self._nothing_waits = False
 
-    def job_list_values(self, in_use: list[KeyFigure]) -> dict[str, object]:
+    def job_list_values(self) -> dict[str, object]:
         """Return the template values of `job_list.html`. The totals ignore the filter by cause."""
-        query, (jobs, every, _) = self._query, self._diagnose_jobs_with_cache()
-        waiting, running = [row for row in every if row.cause], [row for row in every if not row.cause]
-        self._nothing_waits = not (waiting or jobs.unchecked)
-        chosen = [row for row in waiting if row.cause and query.cause in ("", row.cause.code)]
-        parts = (chosen, running if query.cause in ("", RUNNING) else [])
+        query = self._query
+        jobs, every, usage, _ = self._diagnose_jobs_with_cache()
+        unstarted = [row for row in every if row.cause]
+        running = [row for row in every if not row.cause]
+        self._nothing_waits = not (any(row.waits for row in unstarted) or jobs.unchecked)
+        chosen = [row for row in unstarted if row.cause and query.cause in ("", row.cause.code)]
+        parts = (
+            [row for row in chosen if row.waits],
+            [row for row in chosen if row.is_idle],
+            running if query.cause in ("", RUNNING) else [],
+        )
         rows = [row for part in parts for row in sort_rows(part, ORDERS, query.sort)]
         shown, pages = paginate(rows, query.after, JOBS_PER_PAGE)
         return {
-            "total": len(waiting),
+            "total": len(unstarted),
+            "total_idle": sum(row.is_idle for row in unstarted),
             "unchecked": jobs.unchecked,
             "state_text": jobs.state_text,
             "has_read_pods": jobs.has_read_pods,
@@ -128,11 +163,12 @@ class JobListPage:
             "lacks": jobs.lacks,
             "guessed": jobs.guessed_shares_note,
             "is_whole": jobs.is_complete,
-            "figures": [*_headline_job_figures(waiting, running, is_partial=jobs.unchecked > 0), *in_use],
-            "causes": list(Counter(row.cause.code for row in waiting if row.cause).items()),
+            "figures": [*_headline_job_figures(every, is_partial=jobs.unchecked > 0), *usage],
+            "causes": list(Counter(row.cause.code for row in unstarted if row.cause).items()),
             "runs": len(running),
             "namespaces": sorted({row.job.namespace for row in every}),
-            "waiting": [row for row in shown if row.cause],
+            "waiting": [row for row in shown if row.waits],
+            "idle": [row for row in shown if row.is_idle],
             "running": [row for row in shown if not row.cause],
             "pages": pages,
         }
@@ -171,36 +207,50 @@ class JobListPage:
             if case.job.bound:  # it has not ended
                 running.append(_running_job_row(case))
 
-        moment, only = self._page.moment if self._query.at else None, self._query.namespace or None
+        cluster = self._served.cluster
+        only = self._query.namespace or None
         jobs = visible_unstarted_jobs(
-            self._request, self._served.cluster, moment, only, collect_running_job, within_s
+            self._request, cluster, self._page.moment, only, collect_running_job, within_s, self._state
         )
         now = parse_rfc3339(jobs.at.time)
         return _CheckedJobs(
             jobs,
-            [*(_waiting_job_row(each, now) for each in jobs.items), *running],
+            [*(_unstarted_job_row(each, now) for each in jobs.items), *running],
+            cluster_usage_figures(cluster, self._state),
             user_access_of(self._request).right_checks_so_far(),
         )
 
 
-def _headline_job_figures(
-    waiting: Sequence[_JobListRow], running: Sequence[_JobListRow], *, is_partial: bool
-) -> Iterator[KeyFigure]:
+def _headline_job_figures(rows: Sequence[_JobListRow], *, is_partial: bool) -> Iterator[KeyFigure]:
     """Yield waiting GPUs, longest wait and running jobs, each with a `+` if some jobs went unchecked."""
     more = "+" if is_partial else ""
-    if gpus := sum(row.gpus for row in waiting):
+    if gpus := sum(row.waiting_gpus for row in rows):
         yield KeyFigure(format_gpus(gpus) + more, f"{gpu_noun(gpus)} requested and waiting")
-    if ages := [row.age for row in waiting if row.age is not None]:
+    if ages := [row.age for row in rows if row.waits and row.age is not None]:
         yield KeyFigure(format_duration(max(ages)) + more, "is the longest wait")
-    yield KeyFigure(f"{len(running)}{more}", by_count(len(running), "job runs", "jobs run"))
+    running = sum(row.cause is None for row in rows)
+    yield KeyFigure(f"{running}{more}", by_count(running, "job runs", "jobs run"))
 
 
-def _waiting_job_row(job: UnstartedJob, now: int) -> _JobListRow:
+def _unstarted_job_row(job: UnstartedJob, now: int) -> _JobListRow:
     age = None if job.waiting_since is None else now - parse_rfc3339(job.waiting_since)
-    return _JobListRow(job.job, age, job.cards or 0, job.findings[0], job.outlook or Outlook.UNKNOWN)
+    return _JobListRow(
+        job.job,
+        age,
+        job.cards or 0,
+        job.findings[0],
+        job.outlook or Outlook.UNKNOWN,
+        gpus_in_use=job.gpus_in_use or 0,
+        waiting_gpus=job.waiting_gpus or 0,
+    )
 
 
 def _running_job_row(case: Case) -> _JobListRow:
-    pods = case.job.bound
-    gpus = to_card_count(total_gpus_of_pods(case, counted_pods(case, pods)))
-    return _JobListRow(job_pod_counts(case), case.now - min(map(pod_start_time, pods)), gpus)
+    split = gpu_split_of(case, awaits_missing_pods=False)
+    return _JobListRow(
+        job_pod_counts(case),
+        case.now - min(map(pod_start_time, case.job.bound)),
+        to_card_count(split.in_use + split.waiting),
+        gpus_in_use=to_card_count(split.in_use),
+        waiting_gpus=to_card_count(split.waiting),
+    )

@@ -5,10 +5,12 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.api.pages.formatting import resource_display_name, shorten_gpu_amounts
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
-from ganger.domain.kube.wording import by_count, count_noun
+from ganger.domain.kube.wording import by_count, count_noun, format_gpus, gpu_noun
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
@@ -17,6 +19,9 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.job_progress import PodSetProgress
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.wait_lines import count_attempts_of_wait
+from ganger.why.case.case import Case
+from ganger.why.case.job_gpus import gpu_counter_for, total_gpus_of_pods
+from ganger.worker.cluster import Cluster
 
 
 class KeyFigure(NamedTuple):
@@ -81,10 +86,16 @@ def started_job_figures(answer: Explanation, progress: PodSetProgress, life: Job
         yield KeyFigure(format_duration(ran), f"ran on {nodes}")
 
 
-def cluster_usage_figures(state: State) -> list[KeyFigure]:
-    """Return the use of the scarcest resource; nothing if the Nodes or some of their Pods are unknown."""
+def cluster_usage_figures(cluster: Cluster, state: State) -> list[KeyFigure]:
+    """Return the use of GPU cards, or else of the scarcest resource; nothing if Nodes or Pods are unknown."""
     if not state.node_records or lacks_other_namespaces(state, for_certain=True):
         return []
+    counter = gpu_counter_for(state)
+    if cards := to_card_count(sum(counter.of_node(name).total for name in state.node_records)):
+        placed = [pod for pod in state.pods.values() if pod.node is not None and not pod.terminal]
+        in_use = total_gpus_of_pods(Case(cluster, state, state.at, Ref("", "", "")), placed)
+        meaning = f"of {format_gpus(cards)} {gpu_noun(cards)} in use in the cluster"
+        return [KeyFigure(format_gpus(to_card_count(in_use)), meaning)]
     totals = totals_of(state)
     resource = min(totals.resources, key=gpus_first_key)
     amounts = totals.resources[resource]

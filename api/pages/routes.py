@@ -18,7 +18,6 @@ from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router, su
 from ganger.api.pages.gantt import render_gantt_part
 from ganger.api.pages.job_list import ORDERS, JobListPage, JobsQuery
 from ganger.api.pages.key_figures import (
-    cluster_usage_figures,
     describe_job_size,
     ended_pod_figures,
     started_job_figures,
@@ -35,7 +34,7 @@ from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.would_help import remedies_template_values, render_remedies_part
 from ganger.api.subjects import parse_history_kind, parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
-from ganger.api.url_parameters import state_as_of, state_for_user
+from ganger.api.url_parameters import copy_of_state_as_of, state_as_of, state_for_user
 from ganger.domain.describing.figures import VerdictKind, format_subject
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
@@ -131,14 +130,13 @@ def home(request: Request, clusters: AllClusters) -> Response:
 def jobs(request: Request, served: ExistingCluster, query: Annotated[JobsQuery, Query()]) -> Response:
     """The first page. Alerts link to it as `/why`."""
     validate_sort(ORDERS, query.sort)
-    with state_as_of(served.cluster, query.at) as (state, now):
-        in_use = cluster_usage_figures(state)
-        page = PageFrame(request, served.cluster, query.at, state, now)
-        page.enable_live_updates(WHOLE_CLUSTER)
-    first = JobListPage(request, served, page, query)
+    state, now = copy_of_state_as_of(served.cluster, query.at)
+    page = PageFrame(request, served.cluster, query.at, state, now)
+    page.enable_live_updates(WHOLE_CLUSTER)
+    first = JobListPage(request, served, page, query, state)
     return stream_page_parts(
         page.render("jobs.html", title="Jobs", later=LATER_MARKER),
-        partial(page.render_slow_part, "job_list.html", partial(first.job_list_values, in_use)),
+        partial(page.render_slow_part, "job_list.html", first.job_list_values),
         partial(page.render_slow_part, "longest_waits.html", first.longest_waits_values),
         partial(render_timeline_part, request, served, page),
     )

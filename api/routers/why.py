@@ -19,6 +19,7 @@ from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, parse_moment, state_as_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind
+from ganger.domain.state.state import State
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import Moment
 from ganger.whatif.remedy_simulation import TriedHelp
@@ -197,10 +198,17 @@ def visible_unstarted_jobs(
     namespace: str | None,
     on_started: Callable[[Case], None] = lambda _: None,
     within_s: float | None = None,
+    state: State | None = None,
 ) -> UnstartedJobs:
     """Diagnose the unstarted jobs that the user may see, stopping after `within_s` seconds if given."""
     jobs = unstarted_jobs_overview(
-        cluster, at, namespace, make_visibility_predicate(request.scope), on_started, within_s=within_s
+        cluster,
+        at,
+        namespace,
+        make_visibility_predicate(request.scope),
+        on_started,
+        within_s=within_s,
+        state=state,
     )
     if namespace is None and not user_access_of(request).sees_all:
         jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))

@@ -30,6 +30,7 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.lives.logged_job import LoggedJob
 from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.domain.workloads.lives.runs import JobLife
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.stops.merging import merge_signs
@@ -74,6 +75,11 @@ def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
     if view.ref not in known:
         known[view.ref] = _StopReader(cluster, state, view).read()
     return known[view.ref]
+
+
+def life_of_job(cluster: Cluster, state: State, job: Ref) -> tuple[JobLife, JobStops]:
+    """Return the life of the job of `stops_of_job`, with these stops. It reads the events of all its Pods."""
+    return _StopReader(cluster, state, _view_with_stops(cluster, state, job)).read_life()
 
 
 @once_per_state
@@ -134,9 +140,21 @@ class _StopReader:
         self._subject = log_subject_of_job(job.ref)
         self._is_dump = is_dump(cluster, state)
         self._stored: dict[int, StoredEvent] = {}
+        self._calm_pods = {pod.subject: pod for pod in job.pods if self._is_calm(pod)}
 
     def read(self) -> JobStops:
-        calm = {pod.subject: pod for pod in self._job.pods if self._is_calm(pod)}
+        self._read_events_with_possible_signs()
+        if not (any(map(_has_sign, self._stored.values())) or self._may_miss_deleted_pods()):
+            return JobStops(is_complete=self._is_complete(self._known_creation_time()))
+        _, stops = self._merge()
+        return stops
+
+    def read_life(self) -> tuple[JobLife, JobStops]:
+        self._read_events_with_possible_signs()
+        return self._merge()
+
+    def _read_events_with_possible_signs(self) -> None:
+        calm = self._calm_pods
         self._read_events(self._object_subjects())
         self._read_events(self._workload_subjects() - self._group_subjects)
         if self._is_dump:
@@ -147,11 +165,6 @@ class _StopReader:
             self._read_events(pods - calm.keys())
             # Only an earlier Pod with the name of a calm Pod can have signs.
             self._read_events(calm, until=max((pod.manifest for pod in calm.values()), default=0))
-        if not (any(map(_has_sign, self._stored.values())) or self._may_miss_deleted_pods()):
-            return JobStops(is_complete=self._is_complete(self._known_creation_time()))
-        if not self._is_dump:
-            self._read_events(calm)
-        return self._merge()
 
     def _may_miss_deleted_pods(self) -> bool:
         running = sum(pod.phase == "Running" for pod in self._job.bound)
@@ -226,7 +239,9 @@ class _StopReader:
         gaps = (each.gap for each in gaps_between(log, created + SECOND, self._state.at))
         return not any(map(has_lost_pods, gaps))
 
-    def _merge(self) -> JobStops:
+    def _merge(self) -> tuple[JobLife, JobStops]:
+        if not self._is_dump:
+            self._read_events(self._calm_pods)
         events = decode_in_order(self._stored.values())
         objects = _logged_objects(events)
         own = self._own_uids(objects)
@@ -247,7 +262,7 @@ class _StopReader:
         life = job.life([each for each in lives if each.phase], merged.stops)
         seen_since = job.demands[0].since if job.demands else 0
         stops = tuple(life.stops_with_run_times(seen_since, is_complete=merged.is_complete))
-        return replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, lives))
+        return life, replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, lives))
 
     def _events_of_parts(
         self, events: Sequence[ev.Event], lives: Iterable[PodLife], own: set[str]

@@ -103,6 +103,12 @@ class JobLife(NamedTuple):
         is_over = self.periods and self.periods[-1].activity is Activity.IDLE
         return self.periods[-1].since if is_over else None
 
+    @property
+    def waits_since(self) -> int | None:
+        """Return when the job's present wait began; None if it does not wait."""
+        waits = takewhile(lambda each: each.is_wait, reversed(self.periods))
+        return min((each.since for each in waits), default=None)
+
     def runs(self) -> list[Run]:
         runs: list[Run] = []
         pause: list[Period] = []

@@ -26,8 +26,15 @@ from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.cron_runs import is_cron_job
 from ganger.why.case.equal_jobs import representative_case
-from ganger.why.case.job_gpus import PodCountAndGpus, gpu_counter_for, gpus_of_template, gpus_per_pod
+from ganger.why.case.job_gpus import (
+    PodCountAndGpus,
+    gpu_counter_for,
+    gpus_of_template,
+    gpus_per_pod,
+    total_gpus_of_pods,
+)
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import failing_containers, is_pod_running, runs_on_lost_node
@@ -121,6 +128,25 @@ def gpu_demand_of(case: Case) -> GpuDemand:
     return (case if case.job.pods else representative_case(case)).cached(_compute_gpu_demand)
 
 
+class GpuSplit(NamedTuple):
+    """The GPUs that a job has on nodes, and those that it still lacks. No GPU is in both."""
+
+    in_use: Gpus
+    waiting: Gpus
+
+
+def gpu_split_of(case: Case, *, awaits_missing_pods: bool) -> GpuSplit:
+    """Split a job's GPUs as `report` does. A Pod that terminates has its GPUs until it has ended."""
+    pods = counted_pods(case, (pod for pod in case.job.pods if not pod.terminal))
+    placed = [pod for pod in pods if pod.node is not None]
+    pending = [pod for pod in pods if pod.node is None and is_active(pod)]
+    in_use = total_gpus_of_pods(case, placed)
+    wanted = total_gpus_of_pods(case, [*placed, *pending]) if pending else in_use
+    if awaits_missing_pods:
+        wanted = max(wanted, gpu_demand_of(case).gpus)
+    return GpuSplit(in_use, wanted - in_use)
+
+
 def _compute_gpu_demand(case: Case) -> GpuDemand:
     job = case.job
     counted = list(
@@ -169,7 +195,10 @@ def wait_start_of(case: Case, headline: Finding) -> int | None:
         times.append(since)
     if headline.said is not None and headline.code != Code.STARTUP_CRASHED:  # that quote is as old as its Pod
         times.append(headline.said.since)
-    manifest = job.parts[0].manifest if job.parts and not job.pods else None
+    parts = job.parts
+    if is_cron_job(case) and len(parts) > 1:  # each of its Jobs has a life of its own
+        parts = parts[1:]
+    manifest = parts[0].manifest if parts and not job.pods else None
     if manifest is not None and (created := manifest["metadata"].get("creationTimestamp")):
         with suppress(ValueError):  # a file can have any text there, which is then ignored
             times.append(parse_rfc3339(created))

@@ -3,6 +3,7 @@
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from msgspec import UNSET
 
@@ -10,7 +11,7 @@ from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustwor
 from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Outlook
+from ganger.domain.findings.finding import Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.findings.shown import JobCounts, mark_repeats, render_finding
 from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
@@ -31,16 +32,26 @@ from ganger.domain.workloads.read_scope import (
 from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
+from ganger.history.recent_versions import is_dump
+from ganger.history.stops import life_of_job
 from ganger.history.times.moments import Moment
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.case.case import Case
+from ganger.why.case.cron_runs import is_cron_job
 from ganger.why.case.failed_pods import has_failed_part
+from ganger.why.case.kueue.stored import condition_of, workload_of_group
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, is_counted_by_its_jobs, wait_start_of
+from ganger.why.waiting.many_jobs import (
+    ManyJobs,
+    gpu_demand_of,
+    gpu_split_of,
+    is_counted_by_its_jobs,
+    wait_start_of,
+)
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
 
@@ -69,10 +80,12 @@ def unstarted_jobs_overview(
     on_started: Callable[[Case], None] = lambda _: None,
     *,
     within_s: float | None = None,
+    state: State | None = None,
 ) -> UnstartedJobs:
     """List the jobs that have not started at `moment`, or now. Raises Expired if the log lacks it.
 
-    The oldest jobs are checked first, and no further job after `within_s` seconds of checking.
+    The oldest jobs are checked first, and no further job after `within_s` seconds of checking. A caller
+    that has an unchanging `state` of `moment` can pass it.
     """
     cluster.refresh_if_empty()
     if moment is None:
@@ -80,7 +93,8 @@ def unstarted_jobs_overview(
             cluster.refresh()
             state, now = cluster.state.fork(share_pods=False), cluster.clock.now()
     else:
-        state, now = cluster.state_at(moment.position), moment.now
+        state = state or cluster.state_at(moment.position)
+        now = moment.now
     recorded = recorded_namespaces(state)
     limit = CheckTimeLimit(within_s)
     with skipping_damage():
@@ -161,12 +175,18 @@ def _created_us(case: Case) -> int:
 
 def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
     audience = Audience(case.ref.namespace, sees)
-    since, demand = wait_start_of(case, findings[0]), gpu_demand_of(case)
+    demand = gpu_demand_of(case)
     prospect = prospect_of(case, findings)
+    is_idle = prospect.outlook is Outlook.IDLE
+    wait = _Wait(awaits_missing_pods=False) if is_idle else _present_wait(case, findings)
+    since = wait.since or wait_start_of(case, findings[0])
     findings = lasting_cause_first(case, with_outlook(case, findings), prospect)
+    split = gpu_split_of(case, awaits_missing_pods=wait.awaits_missing_pods)
     return UnstartedJob(
         gpus=ceil_to_cards(demand.gpus),
         exact_gpus=to_card_count(demand.gpus),
+        gpus_in_use=to_card_count(split.in_use),
+        waiting_gpus=0 if is_idle else to_card_count(split.waiting),
         unknown_shares=demand.unknown or UNSET,
         waiting_since=rfc3339_micro(since) if since else None,
         job=job_pod_counts(case),
@@ -176,6 +196,34 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         object=_object_to_ask_about(case),
         may_have_run=_may_have_run(case) or UNSET,
     )
+
+
+class _Wait(NamedTuple):
+    """What a job's life says of its wait. `since` is None if its objects must show that."""
+
+    awaits_missing_pods: bool
+    since: int | None = None
+
+
+def _present_wait(case: Case, findings: Sequence[Finding]) -> _Wait:
+    """Take a job's wait from its life, as `report` does. The life is read only if the job may have run.
+
+    Once a job has had its nodes, it waits for the GPUs of missing Pods only in a queue.
+    """
+    if is_cron_job(case) and len(case.job.parts) == 1:  # it has no Job
+        return _Wait(awaits_missing_pods=False)
+    if not (_may_have_run(case) or _was_evicted_by_kueue(case)):
+        return _Wait(awaits_missing_pods=True)
+    life, stops = life_of_job(case.cluster, case.state, case.ref)
+    is_queued = any(each.stage is Stage.QUEUE and each.is_blocking for each in findings)
+    has_logged_run = life.started is not None and not is_dump(case.cluster, case.state)
+    since = life.waits_since if stops.is_complete or has_logged_run else None
+    return _Wait(awaits_missing_pods=life.bound is None or is_queued, since=since)
+
+
+def _was_evicted_by_kueue(case: Case) -> bool:
+    workloads = (workload_of_group(case.state, group) for group in case.job.groups)
+    return any(condition_of(workload, "Evicted") for workload in workloads if workload)
 
 
 def _may_have_run(case: Case) -> bool:

@@ -24,10 +24,14 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """`exactGpus`, rounded up. An older server gives no number."""
     exact_gpus: int | float | None = None
     """How many cards the job requests, including its missing Pods. A MIG slice is a part of a card."""
+    gpus_in_use: int | float | UnsetType = UNSET
+    """How many cards the job's Pods have on nodes. Left out by an older server, or if the check failed."""
+    waiting_gpus: int | float | UnsetType = UNSET
+    """How many more cards the job waits for; 0 if its outlook is `idle`. Left out like `gpusInUse`."""
     unknown_shares: tuple[str, ...] | UnsetType = UNSET
     """The resources of the job whose share of a card is a guess. Left out if there is none."""
     waiting_since: str | None = None
-    """When the job began to wait, in RFC 3339. None if its objects do not show that."""
+    """When the job began to wait, or to wait again after a run, in RFC 3339. None if that is not known."""
     outlook: Outlook | UnsetType = UNSET
     """Whether waiting can be enough. An older server leaves it out."""
     may_have_run: bool | UnsetType = UNSET
