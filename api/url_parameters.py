@@ -15,6 +15,9 @@ from ganger.domain.log.events import PAYLOADS
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.history.times.moments import MOMENT_FORMS, Moment, parse_time_us, resolve_moment
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.worker.cluster import Cluster
 
 AT_HELP = f"as of {MOMENT_FORMS}; now if left out"
@@ -86,7 +89,7 @@ def state_as_of(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]
         return
     with cluster.lock:
         cluster.refresh()
-        yield cluster.state, cluster.clock.now()
+        yield cluster.state, present_time(cluster)
 
 
 def copy_of_state_as_of(cluster: Cluster, at: str | None) -> tuple[State, int]:

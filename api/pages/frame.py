@@ -34,8 +34,11 @@ from ganger.domain.workloads.read_scope import scope_of, summarize_missing_right
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.recent_versions import is_dump
-from ganger.history.timeline import DAY, TimeWindow
+from ganger.history.timeline import TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
+from ganger.history.times.present import (
+    default_period_end,
+)
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
@@ -152,7 +155,8 @@ class PageFrame:
 
     def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
         self._request = request
-        self._log, self._state = cluster.log, state
+        self._cluster = cluster
+        self._state = state
         self.sees_all = user_access_of(request).sees_all
         self.position = state.position
         self.moment = Moment(state.position, now)
@@ -177,7 +181,7 @@ class PageFrame:
         self.has_workloads = self._values["has_workloads"] = bool(queues)
         if state.observed is not None and self.sees_all:  # they can quote files and kubectl
             self._values["unread"] = summarize_missing_rights(state.observed.lacks, scope_of(state))
-        is_over = at is None and state.position > 0 and now - state.at > DAY
+        is_over = at is None and default_period_end(cluster, now) < now
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
     def may_read_events(self) -> bool:
@@ -221,7 +225,7 @@ class PageFrame:
 
     def render(self, template: str, **values: object) -> Response:
         self._values["may_read_events"] = self.may_read_events()
-        gaps = describe_gaps_at(self._log, self.moment.now, self._state)
+        gaps = describe_gaps_at(self._cluster, self.moment.now, self._state)
         return html_response(
             template, self._values | redact_page_values(self._request, {**values, "gaps": gaps})
         )

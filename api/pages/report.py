@@ -28,6 +28,9 @@ from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.history.timeline import TimeWindow, choose_sample_interval, window_from_log_start_to_now
+from ganger.history.times.present import (
+    OVERDUE_US,
+)
 from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.report import build_report
@@ -111,7 +114,11 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     sees = cache(query.namespace.__eq__ if query.namespace else access.can_see_namespace)
     try:
         projection = build_projection(
-            cluster, since, until, make_timeout_check(page.time_budget_s(served.pages))
+            cluster,
+            since,
+            until,
+            make_timeout_check(page.time_budget_s(served.pages)),
+            now=None if query.at else now,
         )
     except ProjectionStopped:
         return page.render("unfinished.html", title="Report")
@@ -125,11 +132,12 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         "until": None if until is None else format_url_time(until),
         "namespace": query.namespace,
     }
+    is_live = not query.at and cluster.clock.now() - now < OVERDUE_US  # an age counts from the clock
     return page.render(
         "report.html",
         title="Report",
         presets=list(
-            _time_range_presets(projection.begin, min(now, projection.end), None if query.at else now)
+            _time_range_presets(projection.begin, min(now, projection.end), now if is_live else None)
         ),
         summary=summary_sentences(totals)
         if begin < end or totals.groups

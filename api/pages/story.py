@@ -28,8 +28,7 @@ async def render_story_part(
 
     def template_values() -> dict[str, object]:
         page.chosen |= {"story": str(after)} if after else {}
-        last = cluster.log.get(page.position) if "at" in page.chosen else None
-        excerpt = Excerpt(cluster, job, until=None if last is None else ExcerptBound(last.at, last.position))
+        excerpt = Excerpt(cluster, job, until=ExcerptBound(page.moment.now, page.position))
         rivals, sees = Rivals(), make_visibility_predicate(request)
         story = build_story_page(
             excerpt, after=after, limit=ITEMS_PER_PAGE, sees=sees, on_rivals=rivals.merge

@@ -13,6 +13,9 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.history.times.moments import Moment
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.why.waiting.queue import queue_listing_of
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
@@ -24,7 +27,7 @@ def state(served: ExistingCluster, at: At = None) -> Response:
     cluster = served.cluster
     if at is None:
         head = cluster.log.head()
-        then = Moment(head.position, max(cluster.clock.now(), head.at))
+        then = Moment(head.position, max(present_time(cluster), head.at))
     else:
         then = parse_moment(cluster, at)
     folded = cluster.state_at(then.position)

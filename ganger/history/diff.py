@@ -2,6 +2,7 @@
 
 from ganger.domain.describing.difference import StateDifference, diff_states
 from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
 from ganger.worker.cluster import Cluster
 
 
@@ -13,5 +14,5 @@ def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None =
         return diff_states(before, after, then=since.now, now=now, manifests_at=cluster.manifests_at)
     with cluster.lock:
         cluster.refresh()
-        now = cluster.clock.now()
+        now = present_time(cluster)
         return diff_states(before, cluster.state, then=since.now, now=now, manifests_at=cluster.manifests_at)

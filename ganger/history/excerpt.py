@@ -14,6 +14,9 @@ from ganger.history.history import HistoryEntry, recording_gap_entries, stored_e
 from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -134,8 +137,10 @@ class Excerpt:
 
     @cached_property
     def end_time(self) -> int:
-        """Return the requested end time, or else that of the log's last event. No clock is read."""
-        return self.cluster.log.head().at if self.until is None else self.until.at
+        """Return the requested end time, or else the present time."""
+        if self.until is not None:
+            return self.until.at
+        return max(present_time(self.cluster), self.cluster.log.head().at)
 
     @cached_property
     def position_before_start(self) -> int:

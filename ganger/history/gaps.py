@@ -13,13 +13,14 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import NotWatched
 from ganger.domain.state.state import State
+from ganger.history.times.present import (
+    OVERDUE_US,
+)
 from ganger.record.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.store.errors import describe_harmful_damage
 from ganger.store.log import EventLog
 from ganger.store.skipped_damage import skipping_damage
-
-OVERDUE_US: Final = 30 * SECOND
-"""The time without a commit after which a recorder counts as down: three heartbeats."""
+from ganger.worker.cluster import Cluster
 
 MAX_GAP_NOTES: Final = 3
 
@@ -57,19 +58,20 @@ def describe_gaps(gaps: Sequence[NotWatched]) -> list[str]:
     return notes
 
 
-def describe_gaps_at(log: EventLog, at: int, state: State | None = None) -> tuple[str, ...]:
+def describe_gaps_at(cluster: Cluster, at: int, state: State | None = None) -> tuple[str, ...]:
     """Say why an answer about a time may be out of date: damage that stops all writes, or gaps of a record.
 
     `state` is that of the answer, if it is known. In a block of `skipping_damage`, this also names the events
     that the answer has left out so far.
     """
+    log = cluster.log
     harm = log.read_harm()
     if harm and (log.position_at(at) if state is None else state.position) < log.head().position:
         harm = None  # writes went on at that time
     sentences = [describe_harmful_damage(log.stream, harm)] if harm else []
     with skipping_damage() as skipped:
         if state is None or state.observed is not None:
-            sentences += _describe_recording_gaps(log, at, expects_commits=not harm)
+            sentences += _describe_recording_gaps(cluster, at, expects_commits=not harm)
     if skipped:
         sentences.append(_describe_skipped_events(skipped))
     return tuple(sentences)
@@ -83,23 +85,25 @@ def _describe_skipped_events(positions: Collection[int]) -> str:
     return f"this answer lacks {events}; `ganger log verify` names the way out"
 
 
-def _describe_recording_gaps(log: EventLog, at: int, *, expects_commits: bool) -> tuple[str, ...]:
+def _describe_recording_gaps(cluster: Cluster, at: int, *, expects_commits: bool) -> tuple[str, ...]:
     """Describe each recording gap that covers a time, including a recorder that has silently stopped."""
-    gaps = [each.gap for each in gaps_between(log, at, at)]
+    gaps = [each.gap for each in gaps_between(cluster.log, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
-    last = log.last_recorder_commit_time() if expects_commits else None
-    if last is None or at < last + OVERDUE_US or any(gap.cause == "stopped" for gap in gaps):
+    last = cluster.log.last_recorder_commit_time() if expects_commits else None
+    if last is None or at < last or any(gap.cause == "stopped" for gap in gaps):
+        return sentences
+    if max(at, cluster.clock.now()) < last + OVERDUE_US:
         return sentences
     return (f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` runs", *sentences)
 
 
 @contextmanager
-def add_gaps_to_not_found(log: EventLog, at: int) -> Iterator[None]:
+def add_gaps_to_not_found(cluster: Cluster, at: int) -> Iterator[None]:
     """Append any recording gaps to a NotFound raised in the block, since the object may have been missed."""
     try:
         yield
     except NotFound as error:
-        text = "; ".join((str(error), *describe_gaps_at(log, at)))
+        text = "; ".join((str(error), *describe_gaps_at(cluster, at)))
         raise NotFound(text, name=error.name, group=error.group, kind=error.kind) from error
 
 

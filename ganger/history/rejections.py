@@ -34,6 +34,10 @@ from ganger.history.rejection_items import (
     to_item,
 )
 from ganger.history.times.moments import log_start_time, parse_time_us
+from ganger.history.times.present import (
+    present_time,
+    stopped_recorder_notes,
+)
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -270,7 +274,7 @@ def parse_period(cluster: Cluster, wanted: RejectionFilter) -> Period:
     else:
         after = log.position_at(since_us - 1) if since_us > start.at else 0
     last = int(until) if until.isdecimal() else log.position_at(until_us)
-    return Period(after, last, since_us, until_us if wanted.until else max(until_us, cluster.clock.now()))
+    return Period(after, last, since_us, until_us if wanted.until else max(until_us, present_time(cluster)))
 
 
 def _parse_time(cluster: Cluster, field: str, text: str) -> int:
@@ -365,6 +369,7 @@ def rejection_notes(
     if head.position and head.at < period.since_us:
         yield f"The log ends before this period, at {rfc3339(head.at)}."
     yield from gap_notes(cluster.log, period.since_us, period.until_us)
+    yield from stopped_recorder_notes(cluster, period.until_us)
     if wanted.can_see_namespace is not None and not wanted.namespace and wanted.object is None:
         yield PARTIAL_NOTE
     if wanted.reason and is_empty:

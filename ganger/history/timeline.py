@@ -28,6 +28,11 @@ from ganger.history.gaps import gap_notes
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.node_users import NodesHeld, attempts_and_node_users_of
 from ganger.history.times.moments import Moment, log_start_time
+from ganger.history.times.present import (
+    default_period_end,
+    present_time,
+    stopped_recorder_notes,
+)
 from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -149,8 +154,8 @@ def build_timeline(
 ) -> Timeline:
     """Sample the cluster's usage at up to `points` times between `since` and `until`.
 
-    Samples fall on round times, plus the end. `until` defaults to now, or to the last event if that is over a
-    day old and not before `since`. `since` defaults to a day earlier, or to the start of the log.
+    Samples fall on round times, plus the end. `until` defaults to `default_period_end`, and `since` to a day
+    earlier, or to the start of the log.
 
     If `about` names an object, the range defaults to its first and last event (open-ended while it waits).
     Raises NotFound if it never existed. If the object stands for a `job`, the range and the attempts are
@@ -173,6 +178,7 @@ def build_timeline(
     )
     if notes:
         notes.append("The counts of Pods and resources have the changes in a gap only from its end on.")
+    notes += stopped_recorder_notes(cluster, end.now)
     answer = Timeline(step_seconds=step // SECOND, moments=tuple(moments), notes=tuple(notes))
     if about is None:
         return answer
@@ -266,9 +272,10 @@ def _resolve_time_range(cluster: Cluster, since: Moment | None, until: Moment | 
     if until is None:
         with cluster.lock:
             cluster.refresh()
-            state, now = cluster.state, cluster.clock.now()
-            is_over = now - state.at > DAY and (since is None or since.now <= state.at)
-            end = Moment(state.position, state.at if is_over else now)
+            state = cluster.state
+            end = Moment(
+                state.position, default_period_end(cluster, present_time(cluster), since and since.now)
+            )
             totals = totals_of(state)
     else:
         past = cluster.state_at(until.position)
@@ -417,7 +424,7 @@ class GangTimeline(NamedTuple):
 
 
 def window_from_log_start_to_now(cluster: Cluster) -> TimeWindow:
-    now = max(cluster.clock.now(), cluster.log.head().at)
+    now = max(present_time(cluster), cluster.log.head().at)
     begins = log_start_time(cluster.log)
     return TimeWindow(now if begins is None else begins, now)
 

@@ -7,6 +7,9 @@ from typing import TYPE_CHECKING
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.questions.moments import parse_moment_option, parse_time_option, resolve_local_time
 from ganger.questions.named_objects import find_job_or_object, find_object, split_name_if_job_kind
 from ganger.questions.notes import progress_bar
@@ -55,7 +58,7 @@ class LocalQuestions:
 
         cluster = self.cluster
         position, now = parse_moment_option(cluster, at) or (None, None)
-        with add_gaps_to_not_found(cluster.log, now or cluster.clock.now()):
+        with add_gaps_to_not_found(cluster, now or present_time(cluster)):
             asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
         budget = search_budget(deadline)
         if isinstance(asked, Ref):
@@ -70,7 +73,7 @@ class LocalQuestions:
         from ganger.reproduce.reproduce import reproduce, require_pod_or_group
 
         cluster = self.cluster
-        position, now = parse_moment_option(cluster, at) or (cluster.position, cluster.clock.now())
+        position, now = parse_moment_option(cluster, at) or (cluster.position, present_time(cluster))
         asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
         state = cluster.state_at(position)
         job = asked if isinstance(asked, Ref) else require_pod_or_group(state, *asked)
@@ -108,7 +111,7 @@ class LocalQuestions:
         cluster = self.cluster
         moment = parse_moment_option(cluster, at)
         if moment is None:
-            return queue_listing_of(cluster, cluster.state, cluster.clock.now(), wide=wide)
+            return queue_listing_of(cluster, cluster.state, present_time(cluster), wide=wide)
         return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
@@ -117,7 +120,7 @@ class LocalQuestions:
 
         cluster = self.cluster
         if (moment := parse_moment_option(cluster, at)) is None:
-            found = build_quota_listing(cluster, cluster.state, cluster.clock.now())
+            found = build_quota_listing(cluster, cluster.state, present_time(cluster))
         else:
             found = build_quota_listing(cluster, cluster.state_at(moment.position), moment.now)
         return filter_listing(found, queue=queue)

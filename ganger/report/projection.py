@@ -22,8 +22,12 @@ from ganger.domain.errors import Expired
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
-from ganger.history.gaps import OVERDUE_US, gap_notes, gaps_between, has_lost_pods
-from ganger.history.timeline import DAY, window_from_log_start_to_now
+from ganger.history.gaps import gap_notes, gaps_between, has_lost_pods
+from ganger.history.timeline import window_from_log_start_to_now
+from ganger.history.times.present import (
+    default_period_end,
+    recorder_stop_time,
+)
 from ganger.report.cache_fold import (
     BLOCK_JOBS,
     CacheFold,
@@ -86,11 +90,13 @@ def build_projection(
     until: int | None = None,
     stop: Callable[[], bool] = lambda: False,
     pick: PickJobs = lambda blocks, read: chain.from_iterable(map(read, blocks)),
+    now: int | None = None,
 ) -> Projection:
     """Build a report's job and capacity rows, with at least the jobs active in a window (microseconds).
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
-    Raises ProjectionStopped if `stop` returns True before it has all rows.
+    Raises ProjectionStopped if `stop` returns True before it has all rows. `now` is the `present_time`, if
+    the request has read it already.
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
@@ -103,19 +109,15 @@ def build_projection(
     )
     jobs = split_shared_claim_gpus(jobs)
     jobs.sort(key=attrgetter("created", "id"))
-    begin, end = window_from_log_start_to_now(cluster)
+    logged = window_from_log_start_to_now(cluster)
+    begin = logged.begin
+    now = logged.end if now is None else max(now, log.head().at)
+    end = default_period_end(cluster, now)
     notes = []
-    if observed is not None and not is_in_memory:
-        # A record knows nothing of the time after its recorder's last heartbeat, or after its import.
-        heartbeat = log.last_recorder_commit_time()
-        if heartbeat is None or heartbeat + OVERDUE_US <= end:
-            end = max(log.head().at, heartbeat or 0)
-            if heartbeat is not None and (until is None or until > end):
-                notes.append(f"Nothing has been recorded since {rfc3339(end)}, so the report ends there.")
-    elif observed is None and log.head().position and end - log.head().at > DAY:
-        # A simulation runs in a time of its own, so its nodes have not stood idle until today.
-        end = log.head().at
-        if (until is None or until > end) and any(job.ended is None for job in jobs):
+    if until is None or until > end:
+        if end == recorder_stop_time(cluster):
+            notes.append(f"Nothing has been recorded since {rfc3339(end)}, so the report ends there.")
+        elif end < now and any(job.ended is None for job in jobs):
             notes.append(f"The simulation has had no event since {rfc3339(end)}, so the report ends there.")
     if is_list:
         begin = min([begin, *(each.created for each in jobs[:1])])

@@ -21,6 +21,9 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.timeline import ResourceInTime
 from ganger.history.times.moments import Moment
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.whatif.forking.forks import attempt_schedule_of, create_forks, run_forks_in_lockstep
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder
@@ -133,7 +136,7 @@ class RemedySimulator:
             raise NotFound(f'change "{name}" does not help {format_subject(subject)} at this time; {others}')
         remedy, head = proved[name], cluster.log.head().position
         (change,) = render_remedies([remedy], Audience(explanation.object.namespace or "", sees))
-        moment = question.at or Moment(explanation.at.position, cluster.clock.now())
+        moment = question.at or Moment(explanation.at.position, present_time(cluster))
 
         def run_forks(stop: Callable[[], bool]) -> TriedHelp:
             trial = _RemedyForkComparison(cluster, subject, moment, head)

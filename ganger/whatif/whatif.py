@@ -28,6 +28,9 @@ from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty
@@ -303,7 +306,7 @@ def whatif(
         compared_jobs=len({job_of[each] for each in compared}),
         waiting_by_cause=tuple(waiting.group_by_cause(unaffected, job_of)),
         drain=drained,
-        not_watched=(without.state.observed is not None and describe_gaps_at(parent.log, start)) or UNSET,
+        not_watched=(without.state.observed is not None and describe_gaps_at(parent, start)) or UNSET,
         dry_run=UNSET if without.state.observed is None else dry_run,
         assumed=tuple(assumed) or UNSET,
     )
@@ -432,7 +435,7 @@ def _has_unread_namespaces(state: State) -> bool:
 
 
 def _moment_of_fork(parent: Cluster, head: LogHead, at: moments.Moment | None) -> moments.Moment:
-    moment = at or moments.Moment(head.position, max(parent.clock.now(), head.at))
+    moment = at or moments.Moment(head.position, max(present_time(parent), head.at))
     if moment.position > head.position:
         raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
     return moment._replace(position=batch_boundary_after(parent.log, moment.position))

@@ -19,6 +19,9 @@ from ganger.domain.state.state import State
 from ganger.history.gaps import add_gaps_to_not_found, describe_gaps_at
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
 from ganger.history.stops import stops_of_job
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.history.wait import summarize_wait
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.concluding import conclusions_of
@@ -130,7 +133,7 @@ def _state_and_time_to_answer(
     else:
         with cluster.lock:
             cluster.refresh()
-            at = cluster.clock.now() if now is None else now
+            at = present_time(cluster) if now is None else now
             if cluster.state.observed is None and not takes_long(cluster.state):
                 yield cluster.state, at
                 return
@@ -138,7 +141,7 @@ def _state_and_time_to_answer(
     if state.observed is None and cluster.state.observed is None:
         yield state, at
         return
-    with add_gaps_to_not_found(cluster.log, at):
+    with add_gaps_to_not_found(cluster, at):
         yield state, at
 
 
@@ -146,7 +149,7 @@ def _build_explanation(
     cluster: Cluster, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
 ) -> Explanation:
     audience = Audience(concluded.analysis.object.namespace or "", sees)
-    gaps = describe_gaps_at(cluster.log, now, state)
+    gaps = describe_gaps_at(cluster, now, state)
     if state.observed is None:
         return build_explanation(concluded, audience, not_watched=gaps)
     rules = AppliedRules.from_cluster_version(state.observed.version)

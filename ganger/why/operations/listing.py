@@ -74,7 +74,7 @@ def list_changes(
         sees, lambda: unwanted() or (ends is not None and time.monotonic() >= ends), on_progress
     )
     with skipping_damage():
-        end = case_at_end(cluster, until)
+        end = case_at_end(cluster, since, until)
         if position is None:
             return _all_operations(period_until(end, since), search, with_harmless=with_harmless)
         return _one_operation(end, since, position, search)

@@ -13,6 +13,11 @@ from ganger.history.lasting_changes import may_hide_changes
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment, log_start_time
+from ganger.history.times.present import (
+    default_period_end,
+    present_time,
+    recorder_stop_time,
+)
 from ganger.why.case.case import NO_JOB, Case
 from ganger.worker.cluster import Cluster
 
@@ -36,16 +41,15 @@ class Period(NamedTuple):
         return operation.changes[-1].position > self.since.position
 
 
-def case_at_end(cluster: Cluster, until: Moment | None) -> Case:
-    """Return the cluster at `until`, or now. A simulation that is over ends with its last event."""
+def case_at_end(cluster: Cluster, since: Moment | None, until: Moment | None) -> Case:
+    """Return the cluster at `until`, or else at the default end of a period from `since`."""
     with cluster.lock:
         cluster.refresh()
         if is_dump(cluster, cluster.state):
             raise BadRequest(NO_HISTORY)
         if until is None:
-            state, now = cluster.state.fork(share_pods=False), cluster.clock.now()
-            is_over = state.observed is None and state.position and now - state.at > DAY
-            return Case(cluster, state, state.at if is_over else now, NO_JOB)
+            end = default_period_end(cluster, present_time(cluster), since and since.now)
+            return Case(cluster, cluster.state.fork(share_pods=False), end, NO_JOB)
     return Case(cluster, cluster.state_at(until.position), until.now, NO_JOB)
 
 
@@ -73,7 +77,7 @@ def unrecorded_parts(period: Period) -> Iterator[str]:
     gaps = _gaps_in(period)
     yield from describe_gaps([gap for gap in gaps if may_hide_changes(gap, end.now)])
     logged = {describe_watch_gap(each.gap) for each in gaps_between(log, end.now, end.now)}
-    for clause in describe_gaps_at(log, end.now, end.state):
+    for clause in describe_gaps_at(end.cluster, end.now, end.state):
         if clause not in logged:
             yield f"{clause[0].upper()}{clause[1:]}."
 
@@ -89,6 +93,13 @@ def notes_on(period: Period) -> Iterator[str]:
 
 
 def _gaps_in(period: Period) -> list[NotWatched]:
-    """Every recording ends in a gap, so the last second is left out."""
-    logged = gaps_between(period.end.cluster.log, period.since.now, period.end.now - SECOND)
+    """Return the gaps in a period, and the gap since then if the recorder's stop has ended the period.
+
+    Every exported recording ends in a gap, so the last second is left out.
+    """
+    cluster = period.end.cluster
+    until = period.end.now
+    if until == recorder_stop_time(cluster):
+        until = cluster.clock.now()
+    logged = gaps_between(cluster.log, period.since.now, until - SECOND)
     return [each.gap for each in logged]

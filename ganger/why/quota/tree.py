@@ -38,7 +38,7 @@ def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListin
         time=rfc3339_micro(now),
         queues=tuple(_in_tree_order(queues)),
         notes=tuple(notes),
-        not_watched=describe_gaps_at(cluster.log, now, state) or UNSET,
+        not_watched=describe_gaps_at(cluster, now, state) or UNSET,
     )
 
 

@@ -73,7 +73,7 @@ def gated_gangs(cluster: Cluster, state: State) -> Iterator[GatedGang]:
 
 def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     """Return an observed cluster's queue at `now` (microseconds). Gated gangs without Pods are included."""
-    listing = replace(list_queue(state, now), not_watched=describe_gaps_at(cluster.log, now) or UNSET)
+    listing = replace(list_queue(state, now), not_watched=describe_gaps_at(cluster, now) or UNSET)
     rows = list(listing.waiters)
     if not cluster.log.is_fork():
         rows = [_with_observed_queue_state(state, row) for row in rows]

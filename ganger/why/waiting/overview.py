@@ -35,6 +35,9 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.history.recent_versions import is_dump
 from ganger.history.stops import life_of_job
 from ganger.history.times.moments import Moment
+from ganger.history.times.present import (
+    present_time,
+)
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.answer.shown_stops import was_interrupted
@@ -91,7 +94,7 @@ def unstarted_jobs_overview(
     if moment is None:
         with cluster.lock:
             cluster.refresh()
-            state, now = cluster.state.fork(share_pods=False), cluster.clock.now()
+            state, now = cluster.state.fork(share_pods=False), present_time(cluster)
     else:
         state = state or cluster.state_at(moment.position)
         now = moment.now
@@ -102,7 +105,7 @@ def unstarted_jobs_overview(
             recorded is None or namespace in (None, *recorded)
         )
         items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started, limit))
-        gaps = describe_gaps_at(cluster.log, now, state)
+        gaps = describe_gaps_at(cluster, now, state)
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         namespace=namespace,

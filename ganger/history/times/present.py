@@ -1,0 +1,77 @@
+"""The "now" of a question: the time until which an answer counts, unless the user names another time.
+
+It is the time of the cluster's clock, but a record knows nothing of the time after its recorder stopped.
+Writers, the metrics and typed ages such as `2h` use the clock itself.
+"""
+
+from typing import Final
+
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import CLUSTER, NotWatched
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.store.log import EventLog
+from ganger.store.skipped_damage import skipping_damage
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+
+OVERDUE_US: Final = 30 * SECOND
+"""The time without a commit after which a recorder counts as down: three heartbeats."""
+
+_SIMULATION_REST_US: Final = 86_400 * SECOND
+"""A simulation that has had no event for so long is taken to be over."""
+
+
+def present_time(cluster: Cluster) -> int:
+    """Return the "now" of a question, in microseconds. Read it once for a request, and pass it on."""
+    if cluster.state.observed is None:
+        return cluster.clock.now()
+    is_imported = cluster.log.last_recorder_commit_time() is None
+    if is_imported and isinstance(cluster.clock, SystemClock):  # the clock of a file stands at its end
+        return cluster.log.head().at
+    return recorder_stop_time(cluster) or cluster.clock.now()
+
+
+def default_period_end(cluster: Cluster, now: int, since: int | None = None) -> int:
+    """Return the end of a period for which the user has named no end. It is usually `now`.
+
+    A simulation runs in a time of its own, so once it is over, its nodes have not stood idle until today.
+    A period that begins after all that is known ends at the clock's time.
+    """
+    state = cluster.state
+    is_simulation = state.observed is None and state.position > 0
+    is_over = is_simulation and now - state.at > _SIMULATION_REST_US
+    end = state.at if is_over else now
+    if since is not None and since > end:
+        return cluster.clock.now()
+    return end
+
+
+def recorder_stop_time(cluster: Cluster) -> int | None:
+    """Return when the cluster's recorder stopped; None if it runs, or if the cluster never had a recorder."""
+    heartbeat = cluster.log.last_recorder_commit_time()
+    if heartbeat is None:
+        return None
+    head = cluster.log.head()
+    last_write = max(head.at, heartbeat)
+    is_overdue = last_write + OVERDUE_US <= cluster.clock.now()
+    if is_overdue or _has_logged_stop(cluster.log, head.position):
+        return last_write
+    return None
+
+
+def stopped_recorder_notes(cluster: Cluster, until: int) -> list[str]:
+    """Return a sentence if the recorder had stopped by the end of a period."""
+    stopped = recorder_stop_time(cluster)
+    if stopped is None or until < stopped:
+        return []
+    return [f"Nothing has been recorded since {rfc3339(stopped)}."]
+
+
+def _has_logged_stop(log: EventLog, last_position: int) -> bool:
+    """Return True if the last event is that of a recorder's shutdown."""
+    with skipping_damage():
+        last = list(log.history(CLUSTER, after=last_position - 1, until=last_position))
+    if not last:
+        return False
+    fact = EVENT_READER.decode_event(last[0].type, last[0].line).payload
+    return isinstance(fact, NotWatched) and fact.cause == "stopped" and fact.until is None
