@@ -1,6 +1,5 @@
 """--server: the same answers from a running server as from the store."""
 
-import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -8,6 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
+from ganger.worker.clocks import SystemClock
 from support.commands.cli_world import Ganger, MemoryCluster, sample_cluster
 from support.objects.build import group, node, pod
 from support.objects.claim_kinds import example
@@ -407,9 +407,11 @@ def test_podgroups_of_other_kubernetes_versions_apply_to_a_server(
         "history podgroup/trainer --type PodBound --order newest --limit 1",
     ],
 )
-def test_history_story_and_why_list_are_the_same_from_server_and_store(ganger, server, words):
+def test_history_story_and_why_list_are_the_same_from_server_and_store(
+    ganger, server, words, memory_cluster, monkeypatch
+):
+    monkeypatch.setattr(SystemClock, "now", lambda _: memory_cluster.clock.now())  # the server's clock
     local = ganger(*words.split())
     remote = ganger(*words.split(), "--server", server)
     assert local.code < 2
-    age = re.compile(r"(?<=JOB) +| +\d+[smhdy]\w*(?=  )")  # the server has a clock of its own
-    assert (remote.code, age.sub(" ", remote.out)) == (local.code, age.sub(" ", local.out))
+    assert (remote.code, remote.out) == (local.code, local.out)
