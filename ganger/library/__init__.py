@@ -1,1 +1,1 @@
-"""The Python interface: `ganger.open`, over the code of the commands. Start with `opening.py`."""
+"""The Python interface: `ganger.open`, and what every cluster answers. Start with `cluster_questions.py`."""

@@ -10,7 +10,7 @@ from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line, encode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource, StoredLog
@@ -19,6 +19,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.testing.memory_log import draft_of
 from ganger.worker.cluster import Cluster
 
 Log: TypeAlias = (
@@ -91,7 +92,11 @@ def initial_state_of(source: ReplaySource) -> State:
 
 def lines_of(cluster: MemoryCluster) -> list[bytes]:
     """The lines of the log in `cluster`."""
-    return _encode_lines(cluster.events, set(cluster.batches))
+    return [
+        encode_line(draft, position=position, batch=first, at=batch.at)
+        for first, batch in zip(cluster.batches, cluster.encode_batches(), strict=True)
+        for position, draft in enumerate(batch.drafts, first)
+    ]
 
 
 def log_from_events(events: Sequence[ev.Event]) -> Lines:
@@ -115,6 +120,5 @@ def _encode_lines(events: Sequence[ev.Event], firsts: Collection[int]) -> list[b
     lines, batch = [], 1
     for event in events:
         batch = event.position if event.position in firsts else batch
-        written = encode_event_for_append(event.payload, actor="test")
-        lines.append(encode_line(written, position=event.position, batch=batch, at=event.at))
+        lines.append(encode_line(draft_of(event), position=event.position, batch=batch, at=event.at))
     return lines

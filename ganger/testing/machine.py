@@ -17,8 +17,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial, wraps
 from itertools import count
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any, ClassVar, TypeVar, cast
 
 from hypothesis import strategies as st
@@ -28,7 +26,6 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.errors import CorruptLog, PositionConflict
-from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
@@ -39,7 +36,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog
-from ganger.store.engine import Store, open_store
+from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_log
@@ -49,6 +46,7 @@ from ganger.testing.differences import Difference, Unequal, first_unequal_state_
 from ganger.testing.failures import DifferenceFound, assert_no_difference, save_log_to_file, steps
 from ganger.testing.folds import find_fold_nondeterminism
 from ganger.testing.lines import events_of
+from ganger.testing.machine_cluster import MachineCluster
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import decide_ignoring_queue_state, entities_with_missed_retry
 from ganger.testing.policy import assert_policy_holds
@@ -56,9 +54,9 @@ from ganger.testing.readable_actions import with_short_repr
 from ganger.testing.rules import RuleCheck
 from ganger.testing.situations import SITUATIONS, Decide, Overtake, Restart, Work, situation_steps
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
+from ganger.testing.temporary_store import temporary_store
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
-from ganger.worker.cluster import Cluster
-from ganger.worker.cycle_worker import Limits, Worker, count_steps_until_livelock
+from ganger.worker.cycle_worker import Limits, count_steps_until_livelock
 
 _streams = count(1)
 
@@ -112,29 +110,28 @@ class ClusterMachine(RuleBasedStateMachine):
         self._first_error: Exception | None = None
         self._rules = RuleCheck()
         self._temporary = ExitStack()
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.store = self._open_temporary_store() if store is None else store
         self.stream = f"machine-{next(_streams)}"
-        self.clock = VirtualClock(VIRTUAL_START_US)
         self._uids = count(1)
         self.open()
         if self.configuration is not None:
             self.configure(self.configuration)
 
     def _open_temporary_store(self) -> Store:
-        """Open a store that is removed after a run of Hypothesis, or else with the machine."""
-        folder = self._temporary.enter_context(TemporaryDirectory(prefix="ganger-machine-"))
-        weakref.finalize(self, self._temporary.close)
-        store = open_store(Path(folder, "machine.db"), create=True, durable=False)
-        self._temporary.callback(store.close)
+        """Open a store that is removed after a run of Hypothesis, or else when it is no longer used."""
+        store = self._temporary.enter_context(temporary_store())
+        # A cluster can outlive its machine. All share the clock, so the clock is the last to go.
+        weakref.finalize(self.clock, self._temporary.close)
         return store
 
     def open(self) -> None:
         """Open the cluster, as a new process does."""
         self.cluster = self._open_cluster()
-        self.worker = Worker(self.cluster)
+        self.worker = self.cluster.worker
 
-    def _open_cluster(self) -> Cluster:
-        return Cluster.open(self.store, self.stream, clock=self.clock, new_uid=self._new_uid)
+    def _open_cluster(self) -> MachineCluster:
+        return MachineCluster.open(self.store, self.stream, clock=self.clock, new_uid=self._new_uid)
 
     def _new_uid(self) -> str:
         return f"00000000-0000-4000-8000-{next(self._uids):012x}"
@@ -152,10 +149,10 @@ class ClusterMachine(RuleBasedStateMachine):
         self.cluster.configure(dict(document))
 
     def delete(self, kind: str, key: str, *, grace: int | None = None) -> None:
-        self.cluster.delete([(kind_named(kind), key)], grace=grace)
+        self.cluster.delete(kind, key, grace=grace)
 
     def stored(self, kind: str, key: str) -> Any:
-        return self.cluster.new_batch().get(kind, key)
+        return self.cluster.stored(kind, key)
 
     # Rules
 

@@ -2,13 +2,14 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import count
-from typing import Any
+from typing import Any, Self
 
 import msgspec
 from msgspec import UNSET
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import SCHEDULER, USER
 from ganger.domain.scheduling.cycle import decide, decide_for, next_decision_time
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
@@ -18,10 +19,10 @@ from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
+from ganger.worker import kubelet
 from ganger.worker.batch import Batch, RequestOutcome
-from ganger.worker.controllers.manager import ControllerManager
+from ganger.worker.controllers import manager
 from ganger.worker.cycle_worker import count_steps_until_livelock
-from ganger.worker.kubelet import Kubelet
 from ganger.worker.object_views import as_admission_object, record_of
 
 
@@ -30,20 +31,17 @@ class MemoryCluster(MemoryLog):
 
     def __init__(self, *manifests: Manifest) -> None:
         self._uids = count(1)
-        self.batches: list[int] = []
-        """The position of the first event of each batch."""
         super().__init__()
-        self.kubelet = Kubelet(self.state)
-        self.controllers = ControllerManager(self.state)
+        self.kubelet = kubelet.Kubelet(self.state)
+        self.controllers = manager.ControllerManager(self.state)
         if manifests:
             self.apply(manifests)
 
-    def append(self, *payloads: ev.Payload) -> "MemoryCluster":
+    def append(self, *payloads: ev.Payload) -> Self:
         """Append `payloads` as one batch."""
         before = len(self.events)
         super().append(*payloads)
         if payloads:
-            self.batches.append(before + 1)
             self.kubelet.plan_for_events(self.state, self.events[before:])
             self.controllers.enqueue_for_events(self.state, self.events[before:])
         return self
@@ -64,48 +62,48 @@ class MemoryCluster(MemoryLog):
         """Create or update objects as one batch. Raises a Refused, and changes nothing, if one is refused."""
         batch = self._new_batch()
         outcomes = [batch.apply(manifest, namespace=None) for manifest in manifests]
-        self.append(*batch.payloads)
+        self._append_as(USER, batch.payloads)
         return outcomes
 
     def delete(self, kind: str, key: str, *, grace: int | None = None) -> RequestOutcome:
         """Delete an object as a user does."""
         batch = self._new_batch()
         outcome = batch.delete(kind_named(kind), key, grace=grace)
-        self.append(*batch.payloads)
+        self._append_as(USER, batch.payloads)
         return outcome
 
     def configure(self, document: Mapping[str, Any]) -> RequestOutcome:
         """Configure the scheduler by a KubeSchedulerConfiguration. Raises Invalid or BadRequest."""
         batch = self._new_batch()
         outcome = batch.configure(document)
-        self.append(*batch.payloads)
+        self._append_as(USER, batch.payloads)
         return outcome
 
-    def run_kubelet_and_controllers(self) -> "MemoryCluster":
+    def run_kubelet_and_controllers(self) -> Self:
         steps = count_steps_until_livelock(self.state)
         while (due := self.kubelet.next_due(self.state)) is not None and due <= self.now:
             next(steps)
             batch = self._new_batch()
             self.kubelet.run_due_transitions(self.state, batch, self.now)
-            self.append(*batch.payloads)
+            self._append_as(kubelet.ACTOR, batch.payloads)
         while self.controllers.has_work:
             next(steps)
             batch = self._new_batch()
             self.controllers.reconcile_next(self.state, batch)
-            self.append(*batch.payloads)
-        self.append(*new_stuck_events(self.state, self.now))
+            self._append_as(manager.ACTOR, batch.payloads)
+        self._append_as(SCHEDULER, new_stuck_events(self.state, self.now))
         if self.state.assumed:
-            self.append(*binding_outcome_events(self.state, self.now))
+            self._append_as(manager.ACTOR, list(binding_outcome_events(self.state, self.now)))
         return self
 
     def cycle(self) -> Decision | None:
         """Make one decision and append it; None if nothing is due."""
         decision = decide(self.state, self.now)
         if decision is not None:
-            self.append(*decision.payloads)
+            self._append_as(SCHEDULER, decision.payloads, decision.cause)
         return decision
 
-    def settle(self) -> "MemoryCluster":
+    def settle(self) -> Self:
         """Let time pass until nothing more would happen. Raises Livelock if the steps do not end."""
         steps = count_steps_until_livelock(self.state)
         while True:

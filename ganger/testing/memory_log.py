@@ -1,22 +1,31 @@
 """Logs in memory, without a store. Events are appended directly, without admission."""
 
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import pairwise
+from typing import TYPE_CHECKING, NamedTuple, Self
+
 import msgspec
 
-from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.envelope import SCHEDULER, Draft, canonical_json
+from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.library.arguments import When
+from ganger.library.cluster_questions import ClusterQuestions
+from ganger.questions.settings import DEFAULT_CLUSTER
+from ganger.store.append import EventBatch
+from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, key_of
-from ganger.why.answer.conclusions import Conclusions, build_explanation
-from ganger.why.answer.explanation import Explanation
-from ganger.why.explaining.explain import explain, last_attempt_position
-from ganger.why.explaining.question import Binding
-from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.worker.clocks import VIRTUAL_START_US
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
+from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import count_steps_until_livelock
+
+if TYPE_CHECKING:
+    from ganger.why.answer.explanation import Explanation
 
 
 def event_for_manifest(manifest: Manifest, change: str = "Added") -> ev.Payload:
@@ -34,64 +43,105 @@ def event_for_manifest(manifest: Manifest, change: str = "Added") -> ev.Payload:
     return ev.PAYLOADS[f"{manifest['kind']}{change}"](**fields)
 
 
-class MemoryLog:
-    """A log in memory and its State. Events are appended with the time `now`."""
+def draft_of(event: ev.Event, cause: int | None = None) -> Draft:
+    """Encode an event for a log. An event that was appended directly gets the actor `test`."""
+    return encode_event_for_append(event.payload, actor=event.actor or "test", cause=cause)
+
+
+class BatchOrigin(NamedTuple):
+    """Who has written a batch, and the position of the event that led to it."""
+
+    actor: str = ""
+    cause: int | None = None
+
+
+_NO_ORIGIN = BatchOrigin()
+
+
+class MemoryLog(ClusterQuestions):
+    """A log in memory and its State. Events are appended with the time `now`.
+
+    For each question, the log is copied into a temporary store, so the answer is that of a stored cluster.
+    """
 
     def __init__(self, *manifests: Manifest) -> None:
         self.events: list[ev.Event] = []
+        self.batches: list[int] = []
+        """The position of the first event of each batch."""
+        self.notes: tuple[str, ...] = ()
+        """What the command would print to standard error for the last question."""
         self.state = State()
         self.now = VIRTUAL_START_US
+        self._origins: dict[int, BatchOrigin] = {}
+        """By the first position of a batch. `whatif` repeats only the batches of users."""
         self.add(*manifests)
 
-    def add(self, *manifests: Manifest) -> "MemoryLog":
+    def add(self, *manifests: Manifest) -> Self:
         """Append an `Added` event, such as PodAdded, for each manifest."""
         return self.append(*map(event_for_manifest, manifests))
 
-    def append(self, *payloads: ev.Payload) -> "MemoryLog":
+    def append(self, *payloads: ev.Payload) -> Self:
+        """Append `payloads` as one batch."""
+        if not payloads:
+            return self
         first = self.state.position + 1
-        events = [ev.Event(first + index, self.now, payload) for index, payload in enumerate(payloads)]
+        actor = self._origins.get(first, _NO_ORIGIN).actor
+        events = [ev.Event(first + index, self.now, payload, actor) for index, payload in enumerate(payloads)]
+        self.batches.append(first)
         self.events += events
         fold(self.state, events)
         return self
 
-    def wait(self, seconds: int) -> "MemoryLog":
+    def wait(self, seconds: int) -> Self:
         """Let time pass."""
         self.now += seconds * SECOND
         return self
 
-    def decide(self) -> "MemoryLog":
+    def decide(self) -> Self:
         """Make all decisions that are due, and append them."""
         steps = count_steps_until_livelock(self.state)
         while (decision := decide(self.state, self.now)) is not None:
             next(steps)
-            self.append(*decision.payloads)
+            self._append_as(SCHEDULER, decision.payloads, decision.cause)
         return self
 
-    def why(self, subject: str) -> Explanation:
-        """The explanation of `subject` (`Pod/default/a`)."""
-        kind, _, key = subject.partition("/")
-        position = last_attempt_position(self.state, kind, key)
-        binding = None
-        for event in self.events:
-            if isinstance(event.payload, ev.PodBound) and event.payload.pod == key:
-                binding = Binding(event.position, event.at, event.payload.node)
-        if binding is not None:
-            position = max(at for at in self._attempt_positions() if at < binding.position)
-        attempt = None if position is None else self._recorded_attempt_at(position)
-        return build_explanation(
-            Conclusions.from_analysis(
-                explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding)
-            ),
-            Audience(),
-        )
+    def why(
+        self,
+        subject: str | None = None,
+        *,
+        name: str | None = None,
+        namespace: str | None = None,
+        at: When | None = None,
+        level: int = 1,
+        deadline: float | None = None,
+    ) -> "Explanation":
+        """Answer as `ClusterQuestions.why`. `subject` is the released name of its argument `name`."""
+        names = [each for each in (subject, name) if each is not None]
+        if len(names) != 1:
+            raise TypeError("why() takes one name, such as 'podgroup/train'")
+        return super().why(names[0], namespace=namespace, at=at, level=level, deadline=deadline)
 
-    def _attempt_positions(self) -> list[int]:
-        return [event.position for event in self.events if isinstance(event.payload, ev.GroupAttempted)]
+    def encode_batches(self) -> Iterator[EventBatch]:
+        """Yield the batches as a store takes them."""
+        for first, end in pairwise([*self.batches, len(self.events) + 1]):
+            events = self.events[first - 1 : end - 1]
+            cause = self._origins.get(first, _NO_ORIGIN).cause
+            yield EventBatch(drafts=[draft_of(each, cause) for each in events], at=events[0].at)
 
-    def _recorded_attempt_at(self, position: int) -> RecordedAttempt:
-        attempt = self.events[position - 1].payload
-        assert isinstance(attempt, ev.GroupAttempted)
-        findings_position = attempt.same_as or position
-        findings = self.events[findings_position - 1].payload
-        assert isinstance(findings, ev.GroupAttempted)
-        return RecordedAttempt(position, attempt, findings_position, findings)
+    def _append_as(self, actor: str, payloads: Sequence[ev.Payload], cause: int | None = None) -> None:
+        if payloads:
+            self._origins[self.state.position + 1] = BatchOrigin(actor, cause)
+        self.append(*payloads)
+
+    @contextmanager
+    def _open_for_question(self) -> Iterator[Cluster]:
+        from ganger.testing.temporary_store import temporary_store  # SQLAlchemy is slow to import
+
+        with temporary_store() as store:
+            for outcome in EventLog(store, DEFAULT_CLUSTER).append_all(list(self.encode_batches())):
+                if isinstance(outcome, Exception):
+                    raise outcome
+            yield Cluster.open(store, DEFAULT_CLUSTER, clock=VirtualClock(self.now))
+
+    def _keep_notes(self, notes: Iterable[str]) -> None:
+        self.notes = tuple(notes)

@@ -8,7 +8,7 @@ import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from ganger.domain.errors import Forbidden, PositionConflict
 from ganger.domain.kube.kinds import Kind
@@ -68,7 +68,7 @@ class Cluster(CommittingLog, ObjectViews):
         verify: bool = False,
         for_the_past: bool = False,
         progress: Callable[[int], None] | None = None,
-    ) -> "Cluster":
+    ) -> Self:
         """Open the named cluster in a store, with its State at the end of its log.
 
         Raises DamageFound if an event that must be folded is damaged. With `for_the_past`, the State ends

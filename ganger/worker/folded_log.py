@@ -216,6 +216,10 @@ class FoldedLog:
             raise before_log_start_error(0, begins)
         return (EVENT_READER.decode_event(stored.type, stored.line) for stored in self.log.read(after, until))
 
+    def read_all_events(self) -> list[Event]:
+        """Return the events from the log's beginning, which a prune moves, up to the State."""
+        return list(self.read_events(self.log.position_before_start(), self.position))
+
     def _fold_and_publish(self, events: Sequence[Event]) -> None:
         start_position = self.state.position
         try:

@@ -18,6 +18,8 @@ import ganger as library
 from ganger.cli import console
 from ganger.domain.log.events import GroupAttempted
 from ganger.questions.notes import set_display
+from ganger.replay.exporting.retention import prune
+from ganger.testing import ClusterMachine
 from ganger.testing.manifests import configuration, node
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving
@@ -205,6 +207,32 @@ def test_unclosed_cluster_prints_nothing_and_leaves_no_temp_files(monkeypatch, c
     del cluster
     gc.collect()
     assert (list(tmp_path.iterdir()), tuple(capfd.readouterr()), answer.placed) == ([], ("", ""), False)
+
+
+def test_events_and_state_are_those_of_the_log_and_belong_to_the_caller(incident):
+    events = library.read_events(INCIDENT)
+    incident.events.clear()
+    incident.state.pods.clear()
+    assert incident.events == events
+    assert incident.state == library.fold(library.State(), events)
+
+
+@pytest.mark.slow
+def test_events_and_state_follow_a_store_through_a_prune():
+    machine = ClusterMachine()
+    machine.apply([node("a")])
+    with library.open(machine.store.where, cluster=machine.stream) as cluster:
+        machine.apply([node("b")])
+        prune(machine.cluster, 1)
+        assert [each.payload.key for each in cluster.events] == ["b"]
+        assert cluster.state == machine.state
+    with pytest.raises(library.GangerError, match="closed"):
+        _ = cluster.state
+
+
+def test_the_events_of_a_saved_cluster_fold_to_its_state():
+    with library.open(SAVED) as cluster:
+        assert library.fold(library.State(), cluster.events) == cluster.state
 
 
 def test_the_import_of_ganger_imports_nothing_else():

@@ -20,6 +20,7 @@ from ganger.domain.state.state import State
 from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
 from support.objects.trees import group_with_pods, topology_constraint
+from support.questions.analysis import analysis_of
 
 APART = {
     "podAntiAffinity": {
@@ -145,6 +146,6 @@ def test_why_shows_a_valid_placement_that_the_scheduler_missed() -> None:
     """The small Pod takes the better-scored large node, and the large one fits nowhere any more."""
     story = MemoryLog(node("big", cpu="4"), node("small", cpu="1"), group("g", 2))
     story.add(pod("g-0", cpu=1000, group="g"), pod("g-1", cpu=4000, group="g")).decide()
-    told = story.why("PodGroup/default/g")
+    told = analysis_of(story, "PodGroup/default/g")
     assert told.proof == "notFound"
     assert {(spot.pod, spot.node) for spot in told.missed} == {("g-0", "small"), ("g-1", "big")}

@@ -22,6 +22,7 @@ from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.why.explaining.repeated_attempt import RepeatedAttempt, siblings_lean_could_help
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import child_composite, group_with_pods, topology_constraint
+from support.questions.analysis import analysis_of
 
 KEYS = ("zone", "rack")
 HOST_PORT = [{"containerPort": 80, "hostPort": 80}]
@@ -253,4 +254,4 @@ def test_why_suggests_lean_siblings_when_that_would_schedule_the_tree(objects: l
     assert again.starts_with_siblings_lean() == starts
     if starts:
         story.append(*decide(story.state, story.now).payloads)
-        assert siblings_lean_could_help(story.why(again.attempt.entity))
+        assert siblings_lean_could_help(analysis_of(story, again.attempt.entity))

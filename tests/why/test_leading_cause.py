@@ -8,6 +8,7 @@ from ganger.domain.kube.wording import plural
 from ganger.testing.manifests import group, node, pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import MemoryLog
+from support.questions.analysis import analysis_of
 from support.questions.asking import answer, codes, named_case, report
 
 TAINT = {"key": "reserved", "effect": "NoSchedule"}
@@ -38,7 +39,7 @@ def job(size):
 
 def leading(nodes, size):
     log = MemoryLog(*cluster(*nodes), *job(size)).decide()
-    return log.why(f"{'Pod' if size == 1 else 'PodGroup'}/default/train").cause.kind
+    return analysis_of(log, f"{'Pod' if size == 1 else 'PodGroup'}/default/train").cause.kind
 
 
 def starts(nodes, size):

@@ -19,6 +19,7 @@ from ganger.why.explaining.map_of_nodes import build_node_map
 from support.objects.claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
 from support.objects.devices import COSTLY, DRIVER, allocated, claim, device, gpus, model_is, pool, request
 from support.objects.memory_clusters import MemoryCluster
+from support.questions.analysis import analysis_of
 
 MODEL = f"attribute {DRIVER}/model"
 TAINT = {"key": "broken", "effect": "NoSchedule"}
@@ -91,7 +92,7 @@ ABOVE: dict[str, list[Manifest]] = {
 
 
 def cause_of(cluster: MemoryCluster, subject: str) -> Cause:
-    cause = cluster.settle().why(subject).cause
+    cause = analysis_of(cluster.settle(), subject).cause
     assert cause is not None
     return cause
 
@@ -152,7 +153,7 @@ def test_node_map_limits_pods_per_node_by_its_device_count() -> None:
     members = (gpu_user(name, group="g") for name in "abc")
     cluster = MemoryCluster(*GPU_NODE, TEMPLATE, group("g", 3), *members)
     cluster.settle().apply([pool(gpus(3)), group("g", 4), gpu_user("d", group="g")])
-    found = build_node_map(cluster.state, cluster.why("PodGroup/default/g"))
+    found = build_node_map(cluster.state, analysis_of(cluster, "PodGroup/default/g"))
     assert [each.takes for domain in found.domains for each in domain.nodes] == [3]
 
 
@@ -167,6 +168,6 @@ def test_device_search_times_out_on_a_step_budget_across_all_nodes(constraint: M
         group("g", 1, **constraint),
         gpu_user("p", "x", group="g"),
     ).settle()
-    told = str(cluster.why("PodGroup/default/g"))
+    told = str(analysis_of(cluster, "PodGroup/default/g"))
     assert "timed out trying to allocate devices" in told
     assert constraint or "too many steps on all nodes together" in told

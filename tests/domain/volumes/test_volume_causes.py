@@ -21,6 +21,7 @@ from support.objects.volumes import (
     volume,
     with_metadata,
 )
+from support.questions.analysis import analysis_of
 
 ONE_POD = ["ReadWriteOncePod"]
 ISCSI = [{"name": "d", "iscsi": {"iqn": "iqn.2001-04.com.example:d", "targetPortal": "10.0.0.1", "lun": 0}}]
@@ -124,7 +125,7 @@ CASES: dict[str, list[Manifest]] = {
 @pytest.mark.parametrize("expected", CASES)
 def test_why_cause_names_claim_volume_or_driver_that_blocks_pod(expected: str) -> None:
     cluster = MemoryCluster(host("a1", gpu=2), host("b1", gpu=8), *CASES[expected]).settle()
-    cause = cluster.why("PodGroup/default/g" if cluster.state.groups else "Pod/default/p").cause
+    cause = analysis_of(cluster, "PodGroup/default/g" if cluster.state.groups else "Pod/default/p").cause
     assert cause is not None
     assert expected in cause.text
     assert cause.kind is (CauseKind.TOPOLOGY if cause.topology_key else CauseKind.VOLUMES)
@@ -132,7 +133,7 @@ def test_why_cause_names_claim_volume_or_driver_that_blocks_pod(expected: str) -
 
 def test_cause_is_resources_not_volumes_if_no_node_has_enough_cpu() -> None:
     cluster = MemoryCluster(host("a1"), host("b1"), *disk("x", "a"), user("p", "x", cpu="9")).settle()
-    cause = cluster.why("Pod/default/p").cause
+    cause = analysis_of(cluster, "Pod/default/p").cause
     assert cause is not None
     assert cause.kind is CauseKind.RESOURCES
 
@@ -146,7 +147,7 @@ def test_gang_does_not_preempt_user_of_its_read_write_once_pod_claim() -> None:
         group("g", 1, priorityClassName="high"),
         user("p", "x", group="g", priorityClassName="high"),
     ).settle()
-    cause = cluster.why("PodGroup/default/g").cause
+    cause = analysis_of(cluster, "PodGroup/default/g").cause
     assert cause is not None
     assert "Kubernetes does not evict a Pod to free such a claim for a group" in cause.text
     cluster.delete("Pod", "default/low")
@@ -165,4 +166,4 @@ def test_why_of_pvc_reports_its_binding_state_and_the_pods_using_it(
     others: list[Manifest], note: str
 ) -> None:
     cluster = MemoryCluster(host("a1"), claim("x", "s"), *others).settle()
-    assert cluster.why("PersistentVolumeClaim/default/x").note == f"it {note}"
+    assert analysis_of(cluster, "PersistentVolumeClaim/default/x").note == f"it {note}"

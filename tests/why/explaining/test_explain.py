@@ -14,6 +14,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.why.answer.explanation import explanation_at_level
 from support.objects.build import GPU, VIRTUAL_START_US, MemoryLog, composite, group, node, pod
+from support.questions.analysis import analysis_of
 
 GROUP = "PodGroup/default/trainer"
 
@@ -431,12 +432,12 @@ def test_why_gives_verdict_lane_summary_and_note_for_each_object_state(
     summary: str,
     note: str,
 ) -> None:
-    told = story().why(subject)
+    told = analysis_of(story(), subject)
     assert (told.verdict, told.lane, told.summary, told.note) == (verdict, lane, summary, note)
 
 
 def test_refused_gang_shows_quorum_node_reasons_and_resource_amounts() -> None:
-    told = refused().wait(2).why(GROUP)
+    told = analysis_of(refused().wait(2), GROUP)
     (shape,) = told.shapes
     assert told.quorum is not None
     assert (told.quorum.created, told.quorum.scheduled, told.quorum.placeable) == (5, 0, 3)
@@ -464,7 +465,7 @@ def test_refused_gang_shows_quorum_node_reasons_and_resource_amounts() -> None:
 
 def test_explanation_gives_number_outcome_and_log_positions_of_attempt() -> None:
     story = refused().wait(2)
-    attempt = story.why(GROUP).attempt
+    attempt = analysis_of(story, GROUP).attempt
     assert attempt is not None
     assert (attempt.position, attempt.snapshot_position, attempt.findings_position) == (10, 9, 10)
     assert (attempt.number, attempt.outcome) == (1, "unschedulable")
@@ -473,22 +474,22 @@ def test_explanation_gives_number_outcome_and_log_positions_of_attempt() -> None
 def test_repeated_attempt_shows_findings_of_earlier_attempt() -> None:
     story = refused().wait(2)
     story.append(ev.SchedulerConfigured(retry="byClock")).decide()
-    told = story.why(GROUP)
+    told = analysis_of(story, GROUP)
     assert told.attempt is not None
     assert (told.attempt.position, told.attempt.findings_position, told.attempt.number) == (12, 10, 2)
     assert told.summary == REFUSAL
-    assert told.shapes == refused().why(GROUP).shapes
+    assert told.shapes == analysis_of(refused(), GROUP).shapes
 
 
 def test_fitting_and_unfitting_members_show_same_failure_details() -> None:
     story = refused()
-    fitted, misfit = story.why("Pod/default/trainer-0"), story.why("Pod/default/trainer-3")
+    fitted, misfit = analysis_of(story, "Pod/default/trainer-0"), analysis_of(story, "Pod/default/trainer-3")
     assert fitted.shapes == misfit.shapes != ()
     assert fitted.entity == misfit.entity == GROUP
 
 
 def test_queue_position_lists_entities_ahead_with_reasons() -> None:
-    line = two_ahead().why(GROUP).line
+    line = analysis_of(two_ahead(), GROUP).line
     assert line is not None
     assert (line.place, line.length) == (3, 3)
     assert line.ahead == (
@@ -515,25 +516,25 @@ def test_queue_position_lists_entities_ahead_with_reasons() -> None:
             id="gates",
         ),
         pytest.param(lambda: MemoryLog(group("trainer", 1)), GROUP, ("1 Pod",), (), id="all members"),
-        pytest.param(refused, GROUP, (), refused().why(GROUP).woken_by, id="nothing"),
+        pytest.param(refused, GROUP, (), analysis_of(refused(), GROUP).woken_by, id="nothing"),
     ],
 )
 def test_gang_lists_missing_members_and_events_that_trigger_retry(
     story: Callable[[], MemoryLog], subject: str, missing: tuple[str, ...], woken_by: tuple[str, ...]
 ) -> None:
-    told = story().why(subject)
+    told = analysis_of(story(), subject)
     assert told.quorum is not None
     assert (told.quorum.missing, told.woken_by) == (missing, woken_by)
 
 
 def test_bound_members_are_listed_by_node() -> None:
-    told = one_left_over().why(GROUP)
+    told = analysis_of(one_left_over(), GROUP)
     assert told.bound == (OnNode(node="n1", pods=("trainer-0",)), OnNode(node="n2", pods=("trainer-1",)))
     assert told.since == rfc3339_micro(VIRTUAL_START_US)
 
 
 def test_why_node_lists_pods_and_allocatable_used_and_free_resources() -> None:
-    told = running().why("Node/n1")
+    told = analysis_of(running(), "Node/n1")
     assert told.bound == (OnNode(node="n1", pods=("default/trainer-0",)),)
     figures = {each.name: (each.allocatable, each.used, each.free) for each in told.capacity}
     assert next(iter(figures)) == "pods"
@@ -557,7 +558,7 @@ def test_why_node_lists_pods_and_allocatable_used_and_free_resources() -> None:
 def test_placed_is_true_only_if_no_pod_lacks_a_node(
     story: Callable[[], MemoryLog], subject: str, placed: bool
 ) -> None:
-    assert story().why(subject).placed is placed
+    assert analysis_of(story(), subject).placed is placed
 
 
 @pytest.mark.parametrize(
@@ -621,19 +622,19 @@ def test_unschedulable_entity_is_proved_infeasible_or_marked_not_found(
 ) -> None:
     refusal = story().decide()
     (subject,) = refusal.state.queue.entities
-    told = refusal.why(subject)
+    told = analysis_of(refusal, subject)
     assert told.verdict is VerdictKind.UNSCHEDULABLE
     assert (told.proof, told.proof_by) == (proof, argument)
 
 
 def test_gang_that_was_not_refused_has_no_infeasibility_proof() -> None:
     for story in (running(), too_few(), mixed_priorities(), two_ahead()):
-        told = story.why(GROUP)
+        told = analysis_of(story, GROUP)
         assert (told.proof, told.proof_by) == (None, None)
 
 
 def test_explanation_json_has_documented_field_names() -> None:
-    told = msgspec.to_builtins(refused().why(GROUP))
+    told = msgspec.to_builtins(analysis_of(refused(), GROUP))
     assert set(told) >= set(
         "object at verdict summary lane attempts nextTry wokenBy quorum attempt shapes placements preemption "
         "proof wouldHelp".split()
@@ -655,7 +656,7 @@ def test_explanation_json_has_documented_field_names() -> None:
 
 
 def test_level_0_trims_explanation_and_level_4_is_rejected() -> None:
-    told = refused().why(GROUP)
+    told = analysis_of(refused(), GROUP)
     assert explanation_at_level(told, 1) is told
     brief = {"object", "at", "verdict", "summary", "note", "job", "started", "findings"}
     assert set(msgspec.to_builtins(explanation_at_level(told, 0))) == brief
@@ -666,7 +667,7 @@ def test_level_0_trims_explanation_and_level_4_is_rejected() -> None:
 def test_composite_quorum_counts_only_direct_child_groups() -> None:
     story = MemoryLog(composite("job", 2), composite("part", 1, parentCompositePodGroupName="job"))
     story.add(group("trainer", 1, parentCompositePodGroupName="part"), *gang(1))
-    told = story.why("CompositePodGroup/default/job")
+    told = analysis_of(story, "CompositePodGroup/default/job")
     assert (told.verdict, told.entity) == (VerdictKind.GATED, "CompositePodGroup/default/job")
     assert told.summary == 'waiting for composite pod group "job" tree to meet quorum'
     assert told.quorum is not None
@@ -674,7 +675,7 @@ def test_composite_quorum_counts_only_direct_child_groups() -> None:
     assert told.quorum.missing == ("1 group with a quorum",)
     assert "PodGroupAdded" in told.woken_by
     story.add(node("n"), pod("trainer-9", group="trainer", node="n"))
-    running = story.why("CompositePodGroup/default/part").quorum
+    running = analysis_of(story, "CompositePodGroup/default/part").quorum
     assert running is not None
     assert (running.created, running.ready, running.scheduled) == (1, 1, 1)
 
@@ -683,5 +684,5 @@ def test_why_does_not_modify_state() -> None:
     story = refused()
     before = encode_state(story.state)
     for subject in (GROUP, "Pod/default/trainer-0", "Node/n1"):
-        story.why(subject)
+        analysis_of(story, subject)
     assert encode_state(story.state) == before

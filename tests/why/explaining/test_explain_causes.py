@@ -12,6 +12,7 @@ from ganger.testing.manifests import priority_class
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 from support.objects.memory_clusters import MemoryCluster
 from support.objects.trees import group_with_pods, topology_constraint
+from support.questions.analysis import analysis_of
 
 GANG = "PodGroup/default/g"
 ENDED = msgspec.Raw(canonical_json({"phase": "Succeeded"}))
@@ -22,7 +23,7 @@ def members(count: int, *, first: int = 0, **spec: Any) -> list[dict[str, Any]]:
 
 
 def cause_text(story: MemoryLog, subject: str = GANG) -> str:
-    cause = story.why(subject).cause
+    cause = analysis_of(story, subject).cause
     assert cause is not None
     return cause.text
 
@@ -192,7 +193,7 @@ def test_cause_of_refused_single_pod_names_tainted_nodes() -> None:
 
 
 def test_explanation_has_no_cause_in_cluster_without_nodes() -> None:
-    assert MemoryLog(pod("solo")).decide().why("Pod/default/solo").cause is None
+    assert analysis_of(MemoryLog(pod("solo")).decide(), "Pod/default/solo").cause is None
 
 
 def two_racks() -> MemoryLog:
@@ -267,7 +268,7 @@ def test_cause_points_to_group_whose_priority_differs_from_root() -> None:
         *group_with_pods("one", 1, [1], parent="top", priority=7, pods={"priority": 7}),
         *group_with_pods("two", 1, [1], parent="top", pods={"priority": 7}),
     ).decide()
-    cause = story.why("PodGroup/default/one").cause
+    cause = analysis_of(story, "PodGroup/default/one").cause
     assert cause is not None
     assert cause.path == ("CompositePodGroup/default/top", "PodGroup/default/two")
     assert cause.text == "PodGroup two has priority 0, the root top has 7"
@@ -277,7 +278,7 @@ def test_priority_mismatch_has_no_cause_after_pod_is_replaced() -> None:
     story = MemoryLog(node("n1"), group("g", 1, priority=7), *members(1)).decide()
     story.append(ev.PodDeleted(key="default/g-0", uid="uid-of-g-0", group="default/g"))
     story.add(*members(1, first=1, priority=7))
-    assert story.why(GANG).cause is None
+    assert analysis_of(story, GANG).cause is None
 
 
 def with_foreign() -> MemoryLog:
@@ -308,7 +309,7 @@ def with_ended() -> MemoryLog:
 def test_note_names_ended_and_other_scheduler_pods_as_not_counted(
     story: Callable[[], MemoryLog], note: str
 ) -> None:
-    assert story().why(GANG).note == note
+    assert analysis_of(story(), GANG).note == note
 
 
 def test_members_that_fit_in_refused_tree_are_listed_as_fitted() -> None:
@@ -318,9 +319,9 @@ def test_members_that_fit_in_refused_tree_are_listed_as_fitted() -> None:
         *group_with_pods("one", 2, [1, 1], parent="top"),
         *group_with_pods("two", 1, [1], parent="top"),
     ).decide()
-    told = story.why("PodGroup/default/one")
+    told = analysis_of(story, "PodGroup/default/one")
     assert (told.fitted, told.untried) == (("one-0", "one-1"), ())
-    assert story.why("Pod/default/one-0").note.startswith("it fits, but its group was not scheduled")
+    assert analysis_of(story, "Pod/default/one-0").note.startswith("it fits, but its group was not scheduled")
 
 
 def test_terminating_member_counts_as_running_and_is_noted() -> None:
@@ -334,8 +335,8 @@ def test_terminating_member_counts_as_running_and_is_noted() -> None:
         )
     )
     gone = "Pod g-1 is being deleted"
-    assert story.why(GANG).note == f"2 members running, none pending; {gone}"
-    assert story.add(*members(1, first=2)).decide().why(GANG).note.split("; ")[:2] == [
+    assert analysis_of(story, GANG).note == f"2 members running, none pending; {gone}"
+    assert analysis_of(story.add(*members(1, first=2)).decide(), GANG).note.split("; ")[:2] == [
         "2 members running, 1 pending",
         gone,
     ]
@@ -351,7 +352,7 @@ def test_cause_of_tree_names_group_that_spans_two_racks() -> None:
         *group_with_pods("two", 1, [1], parent="top", **topology_constraint("rack")),
         *apart,
     ).decide()
-    cause = story.why("Pod/default/one-0").cause
+    cause = analysis_of(story, "Pod/default/one-0").cause
     assert cause is not None
     assert cause.path[-1] == "PodGroup/default/two"
     assert cause.text == "all members must run in one rack, but there are Pod two-8 in a, Pod two-9 in b"

@@ -12,6 +12,7 @@ from ganger.why.answer.explanation import Explanation
 from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod
 from support.objects.trees import NO_VICTIMS as UNHELPED
 from support.objects.trees import WRAP, child_composite, group_with_pods, rack, topology_constraint
+from support.questions.analysis import analysis_of
 
 TOP = "CompositePodGroup/default/top"
 ENOUGH = "has its minimum, further members do not fit"
@@ -137,7 +138,7 @@ def ended() -> MemoryLog:
 def test_why_gives_verdict_summary_and_note_for_each_composite_state(
     story: Callable[[], MemoryLog], verdict: VerdictKind, summary: str, note: str, placed: bool
 ) -> None:
-    told = story().why(TOP)
+    told = analysis_of(story(), TOP)
     assert (told.verdict, told.summary, told.note, told.placed) == (verdict, summary, note, placed)
 
 
@@ -152,7 +153,7 @@ ANYONE = (TOP, "CompositePodGroup/default/mid", "PodGroup/default/second", "Pod/
 
 @pytest.mark.parametrize("subject", ANYONE)
 def test_why_of_any_tree_member_shows_whole_tree_and_cause(subject: str) -> None:
-    told = refused().why(subject)
+    told = analysis_of(refused(), subject)
     assert told.tree is not None
     assert told.cause is not None
     assert rows(told.tree) == [
@@ -181,7 +182,7 @@ def test_tree_at_its_minimum_shows_extra_members_that_do_not_fit(subject: str) -
         *group_with_pods("second", 1, [2, 2], parent="mid"),
         *group_with_pods("third", 2, [1], parent="mid"),
     )
-    told = story.decide().why(subject)
+    told = analysis_of(story.decide(), subject)
     assert told.tree is not None
     assert told.cause is not None
     assert rows(told.tree) == [
@@ -206,12 +207,12 @@ def test_gated_tree_gives_path_to_group_with_missing_or_gated_pod() -> None:
         child_composite("mid", 1, parent="top"),
         *group_with_pods("second", 3, [1, 1], parent="mid"),
     )
-    told = story.why("Pod/default/first-0")
+    told = analysis_of(story, "Pod/default/first-0")
     assert told.cause is not None
     assert told.cause.path == (TOP, "CompositePodGroup/default/mid", "PodGroup/default/second")
     assert told.cause.text == "lacks 1 Pod"
     story.add(pod("second-2", group="second", gates=["example.com/data"]))
-    told = story.why(TOP)
+    told = analysis_of(story, TOP)
     assert told.cause is not None
     assert (told.cause.path[-1], told.cause.text) == ("PodGroup/default/second", "1 Pod has scheduling gates")
 
@@ -253,7 +254,7 @@ def test_running_tree_gives_path_and_cause_of_its_pending_group(
         *group_with_pods("first", 1, [1], parent="mid"),
         *below,
     )
-    cause = story.decide().why(TOP).cause
+    cause = analysis_of(story.decide(), TOP).cause
     assert cause is not None
     assert [each.rpartition("/")[2] for each in cause.path] == path
     assert cause.text == text
@@ -273,7 +274,7 @@ DEEP = [
 
 @pytest.mark.parametrize("subject", [TOP, "PodGroup/default/side", "Pod/default/far-0"])
 def test_cause_gives_path_to_group_beyond_depth_limit(subject: str) -> None:
-    told = MemoryLog(node("n"), *DEEP).decide().why(subject)
+    told = analysis_of(MemoryLog(node("n"), *DEEP).decide(), subject)
     assert told.cause is not None
     assert [each.rpartition("/")[2] for each in told.cause.path] == [
         "top",
@@ -295,7 +296,7 @@ def test_cause_gives_path_to_group_beyond_depth_limit(subject: str) -> None:
     ],
 )
 def test_cause_gives_path_from_missing_ancestor_group(subject: str, path: list[str] | None) -> None:
-    told = MemoryLog(*DEEP[1:]).why(subject)
+    told = analysis_of(MemoryLog(*DEEP[1:]), subject)
     if path is None:
         assert told.cause is None
         return
@@ -318,7 +319,7 @@ def test_a_missing_group_is_named_beside_scheduling_gates(
     objects: list[Manifest], missing: str, subject: str
 ) -> None:
     pods = [pod("free", group="gang"), pod("gated", group="gang", gates=["a/b"])]
-    told = MemoryLog(*objects, *pods).why(subject)
+    told = analysis_of(MemoryLog(*objects, *pods), subject)
     if told.quorum is not None:
         assert told.quorum.missing == ("scheduling gate of Pod gated: a/b", missing)
     assert told.note == (
@@ -328,7 +329,7 @@ def test_a_missing_group_is_named_beside_scheduling_gates(
 
 def test_late_group_is_marked_as_created_after_last_attempt() -> None:
     story = refused().add(*group_with_pods("late", 1, [1], parent="top"))
-    told = story.why(TOP)
+    told = analysis_of(story, TOP)
     assert told.tree is not None
     assert ("late", VerdictKind.UNSCHEDULABLE, "created after the last attempt", None) in rows(told.tree)
 
@@ -340,7 +341,7 @@ def in_racks(*objects: Manifest) -> Explanation:
         node("b1", cpu="9", labels={"rack": "b"}, unschedulable=True),
         node("c1", cpu="4", labels={"rack": "c"}),
     ]
-    return MemoryLog(*nodes, *objects).decide().why("PodGroup/default/gang")
+    return analysis_of(MemoryLog(*nodes, *objects).decide(), "PodGroup/default/gang")
 
 
 def test_refused_rack_gang_lists_fit_and_free_cpu_per_rack() -> None:
@@ -371,15 +372,14 @@ def test_refused_rack_gang_lists_fit_and_free_cpu_per_rack() -> None:
     ],
 )
 def test_rack_cause_names_zone_if_parent_has_zone_constraint(constraint: Manifest, text: str) -> None:
-    told = (
+    told = analysis_of(
         MemoryLog(
             node("n1", cpu="4", labels={"rack": "a", "zone": "z1"}),
             node("n2", cpu="3", labels={"rack": "b", "zone": "z2"}),
             composite("top", 1, **constraint),
             *group_with_pods("gang", 2, [3, 3], parent="top", **rack()),
-        )
-        .decide()
-        .why(TOP)
+        ).decide(),
+        TOP,
     )
     assert told.cause is not None
     assert (told.cause.text, told.cause.domain) == (text, "a")
@@ -416,7 +416,7 @@ def test_a_composite_in_a_rack_names_leaf_resource_and_rack() -> None:
         *group_with_pods("first", 2, [1, 1], parent="top"),
         *group_with_pods("second", 3, [1, 1, 1], parent="top"),
     ).decide()
-    told = story.why(TOP)
+    told = analysis_of(story, TOP)
     assert told.cause is not None
     assert told.cause.path == (TOP, "PodGroup/default/second")
     assert (told.cause.resource, told.cause.domain) == ("cpu", "b")
@@ -430,12 +430,12 @@ def test_a_composite_in_a_rack_names_leaf_resource_and_rack() -> None:
 
 def test_scheduled_standalone_group_has_no_tree_cause_or_placements() -> None:
     story = MemoryLog(node("n"), *group_with_pods("gang", 1, [1])).decide()
-    told = story.why("PodGroup/default/gang")
+    told = analysis_of(story, "PodGroup/default/gang")
     assert (told.tree, told.cause, told.placements) == (None, None, ())
 
 
 def test_refused_tree_lists_retry_events_until_it_is_woken() -> None:
-    told = refused().why(TOP)
+    told = analysis_of(refused(), TOP)
     assert {"NodeAdded", "PodDeleted", "PodGroupAdded", "CompositePodGroupAdded"} <= set(told.woken_by)
-    awake = refused().wait(1).append(event_for_manifest(group("other", 1))).add(node("n9")).why(TOP)
+    awake = analysis_of(refused().wait(1).append(event_for_manifest(group("other", 1))).add(node("n9")), TOP)
     assert awake.woken_by == ()

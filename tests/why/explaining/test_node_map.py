@@ -14,6 +14,7 @@ from support.objects.build import Manifest, MemoryLog, composite, group, node, p
 from support.objects.memory_clusters import MemoryCluster
 from support.objects.small_clusters import play
 from support.objects.trees import child_composite, group_with_pods, rack
+from support.questions.analysis import analysis_of
 
 GANG = "PodGroup/default/g"
 TREE = "CompositePodGroup/default/top"
@@ -27,7 +28,7 @@ def members(count: int, **spec: Any) -> list[Manifest]:
 
 
 def mapped(log: MemoryLog, subject: str = GANG) -> NodeMap:
-    return build_node_map(log.state, log.why(subject))
+    return build_node_map(log.state, analysis_of(log, subject))
 
 
 def nodes_of(found: NodeMap) -> dict[str, MappedNode]:
@@ -54,7 +55,7 @@ def test_node_map_fit_counts_agree_with_scheduler_and_why(
         log.add(node(f"n{index}", gpu=8, labels={"rack": name, HOST: f"n{index}"}, unschedulable=cordoned))
         log.add(pod(f"other-{index}", node=f"n{index}", gpu=taken))
     found = mapped(log.add(*members(count, gpu=gpus, **(APART if apart else {}))))
-    told = log.decide().why(GANG)
+    told = analysis_of(log.decide(), GANG)
     assert (found.fit == found.needed) == told.placed
     if told.cause is not None and told.quorum is not None:
         by_rack = {each.domain: each.scheduled for each in told.placements}

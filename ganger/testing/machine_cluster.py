@@ -1,0 +1,82 @@
+"""The cluster of a ClusterMachine: a stored cluster that is changed and asked as a MemoryCluster is."""
+
+from collections.abc import Iterable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from functools import cached_property
+from typing import Any, Self, overload
+
+from ganger.domain.kube.kinds import Kind, kind_named
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Event
+from ganger.library.cluster_questions import ClusterQuestions
+from ganger.testing.manifests import Manifest
+from ganger.worker.batch import RequestOutcome
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Worker
+
+
+class MachineCluster(Cluster, ClusterQuestions):
+    """A cluster in a store, in virtual time, with the worker that schedules it."""
+
+    clock: VirtualClock
+
+    @cached_property
+    def worker(self) -> Worker:
+        return Worker(self)
+
+    @property
+    def events(self) -> list[Event]:
+        """Read the events of the log, oldest first."""
+        return self.read_all_events()
+
+    @property
+    def now(self) -> int:
+        """Return the cluster's time, in microseconds since 1970."""
+        return self.clock.now()
+
+    def stored(self, kind: str, key: str) -> Manifest | None:
+        """Return the object's manifest; None if it does not exist."""
+        manifest = self.new_batch().get(kind, key)
+        return None if manifest is None else dict(manifest)
+
+    @overload
+    def delete(self, kind: str, key: str, *, grace: int | None = None) -> RequestOutcome: ...
+
+    @overload
+    def delete(
+        self,
+        targets: Sequence[tuple[Kind, str]],
+        *,
+        grace: int | None = None,
+        actor: str = ...,
+        dry_run: bool = False,
+    ) -> list[RequestOutcome]: ...
+
+    def delete(self, *arguments: Any, **options: Any) -> RequestOutcome | list[RequestOutcome]:
+        """Delete an object as `MemoryCluster.delete` does, or several `targets` as any Cluster does."""
+        kind = arguments[0] if arguments else options.get("kind")
+        if isinstance(kind, str):
+            return self._delete_object(*arguments, **options)
+        return super().delete(*arguments, **options)
+
+    def _delete_object(self, kind: str, key: str, *, grace: int | None = None) -> RequestOutcome:
+        (outcome,) = super().delete([(kind_named(kind), key)], grace=grace)
+        return outcome
+
+    def wait(self, seconds: int) -> Self:
+        """Let time pass, and make no decision."""
+        self.clock.advance_to(self.now + seconds * SECOND)
+        return self
+
+    def settle(self) -> Self:
+        """Let time pass until nothing more would happen. Raises Livelock if the steps do not end."""
+        self.worker.settle(self.clock)
+        return self
+
+    def _open_for_question(self) -> AbstractContextManager[Cluster]:
+        """Open the log again, so that a question fills no cache of the State that is being tested."""
+        return nullcontext(Cluster.open(self.log.store, self.log.stream, clock=VirtualClock(self.now)))
+
+    def _keep_notes(self, notes: Iterable[str]) -> None:
+        self.notes = list(notes)
