@@ -152,3 +152,11 @@ def test_why_at_a_past_time_on_a_dump_points_to_ganger_record(ganger):
 )
 def test_an_unknown_command_names_the_nearest(ganger: Ganger, word: str, meant: str) -> None:
     assert f"Did you mean {meant!r}?" in ganger.error(word)
+
+
+@pytest.mark.parametrize("level", ["0", "1"])
+@pytest.mark.parametrize("name", ["llama", "llama-0", "node/n1"])
+def test_json_of_why_has_the_headline_of_the_text(ganger: Ganger, file: str, name: str, level: str) -> None:
+    question = ("why", name, "--level", level, "-f", file)
+    headline = json.loads(ganger(*question, "-o", "json").out)["headline"]
+    assert headline == ganger(*question).out.replace("\n    ", " ").splitlines()[0]

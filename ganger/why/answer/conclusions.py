@@ -32,6 +32,7 @@ from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary
 from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
+from ganger.why.answer.headline import with_headline
 from ganger.why.answer.shown_changes import render_changes
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.answer.shown_stops import StopConclusions, render_stop_summary, render_stops
@@ -207,7 +208,7 @@ def build_explanation(
         phase=analysis.phase,
         capacity=analysis.capacity,
     )
-    return _redact_explanation(explanation, audience)
+    return with_headline(_redact_explanation(explanation, audience))
 
 
 def _render_kueue_admission(admission: Admission | None, audience: Audience) -> ShownAdmission | None:

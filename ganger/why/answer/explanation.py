@@ -213,6 +213,8 @@ class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
 class Brief(ExplanationPart, frozen=True, kw_only=True):
     """The short answer, that of level 0."""
 
+    headline: str = ""
+    """The answer in one sentence, as in the first line of `ganger why`. Its wording can change."""
     object: ObjectRef
     """The object that was explained. For a job, its group or Pod; if it has neither, the job itself."""
     at: LogMoment
@@ -394,6 +396,7 @@ def explanation_at_level(explanation: Explanation, level: int) -> Brief:
     if level:
         return explanation
     return Brief(
+        headline=explanation.headline,
         object=explanation.object,
         at=explanation.at,
         verdict=explanation.verdict,

@@ -58,6 +58,11 @@ class Headline(NamedTuple):
         return ": ".join(filter(None, (f"{self.name} {self.state}", self.summary)))
 
 
+def with_headline(answer: Explanation) -> Explanation:
+    """Return the answer with its field `headline` filled in."""
+    return replace(answer, headline=headline_of(answer).line)
+
+
 def headline_of(answer: Brief) -> Headline:
     job, findings = answer.job, findings_to_show(answer)
     title = answer.title_of(answer.object.subject, answer.object.title)
