@@ -4,14 +4,15 @@ import asyncio
 import heapq
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from itertools import groupby, islice
-from typing import Final
+from typing import Final, TypeAlias
 
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.replies import encode_log_item
 from ganger.domain.errors import Expired
+from ganger.domain.log.envelope import decode_line
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack
@@ -36,6 +37,9 @@ FILTERED_POLL_S: Final = 0.1
 
 TRANSIENT_ERRORS: Final = (StoreLocked, StoreUnavailable)
 """Errors after which followers try again."""
+
+ObjectEvents: TypeAlias = Callable[[int, int], Sequence[StoredEvent]]
+"""Returns the events of one object or job after a position and up to another, the oldest first."""
 
 _OPENED: Final = b": following\n\n"
 _HEARTBEAT: Final = b": nothing new\n\n"
@@ -108,17 +112,20 @@ async def stream_sse_events(
     after: int,
     subjects: Sequence[str] = (),
     types: Sequence[str] = (),
+    of_object: ObjectEvents | None = None,
 ) -> AsyncIterator[bytes]:
     """Stream the log after position `after` as server-sent events, then follow new events.
 
-    `subjects` and `types` filter as in `read_filtered_events`. An event's SSE id is its log position, so that
+    The filters are those of `read_filtered_events`. An event's SSE id is its log position, so that
     a client can resume after a lost connection. Events are unnamed, since a browser's `onmessage` ignores
     named ones.
     """
     heartbeat_at = time.monotonic() + HEARTBEAT_S
     while not tail.closed:
         try:
-            page, after = await run_in_threadpool(_next_page_and_position, events, after, subjects, types)
+            page, after = await run_in_threadpool(
+                _next_page_and_position, events, after, subjects, types, of_object
+            )
         except TRANSIENT_ERRORS:
             await asyncio.sleep(RETRY_S)
             continue
@@ -128,36 +135,59 @@ async def stream_sse_events(
             yield b"".join(map(_sse_frame, page)) or _HEARTBEAT
             heartbeat_at = time.monotonic() + HEARTBEAT_S
             continue
-        if subjects or types:
+        if subjects or types or of_object:
             await asyncio.sleep(FILTERED_POLL_S)
         await tail.wait(after, heartbeat_at - time.monotonic())
 
 
 def _next_page_and_position(
-    events: EventLog, after: int, subjects: Sequence[str], types: Sequence[str]
+    events: EventLog,
+    after: int,
+    subjects: Sequence[str],
+    types: Sequence[str],
+    of_object: ObjectEvents | None,
 ) -> tuple[list[StoredEvent], int]:
     """Return the next page of matching events, and the log position from which to continue."""
-    searched = events.head().position if subjects or types else after
-    page = read_filtered_events(events, after, PAGE, subjects, types)
+    searched = events.head().position if subjects or types or of_object else after
+    page = read_filtered_events(events, after, PAGE, subjects, types, of_object=of_object)
     return page, page[-1].position if page else searched
 
 
 def read_filtered_events(
-    events: EventLog, after: int, count: int, subjects: Sequence[str], types: Sequence[str]
+    events: EventLog,
+    after: int,
+    count: int,
+    subjects: Sequence[str],
+    types: Sequence[str],
+    *,
+    until: int | None = None,
+    of_object: ObjectEvents | None = None,
 ) -> list[StoredEvent]:
     """Read up to `count` events after position `after`; 0 means from the oldest stored event.
 
     With `subjects`, only the events about one of them; with `types`, only the events of one of these.
+    `until` is the last position to read. With `of_object`, only the events that it returns.
     """
     first = resolve_start_position(events, after)
-    if not subjects and not types:
-        return list(events.read(first, first + count))
-    head = events.head().position  # one end for all, or a commit between two queries would leave a gap
-    if not subjects:
-        return list(islice(_events_of_types(events, first, head, count, types), count))
-    limit = None if types else count
-    about = heapq.merge(*(events.history(each, after=first, until=head, limit=limit) for each in subjects))
+    if not (subjects or types or of_object):
+        return [each for each in events.read(first, first + count) if until is None or each.position <= until]
+    # One end for all queries, or a commit between two of them would leave a gap.
+    last = events.head().position if until is None else until
+    about: Iterable[StoredEvent]
+    if of_object is not None:
+        about = (each for each in of_object(first, last) if not subjects or _is_about_any(each, subjects))
+    elif subjects:
+        limit = None if types else count
+        about = heapq.merge(
+            *(events.history(each, after=first, until=last, limit=limit) for each in subjects)
+        )
+    else:
+        about = _events_of_types(events, first, last, count, types)
     return list(islice((each for each, _ in groupby(about) if not types or each.type in types), count))
+
+
+def _is_about_any(event: StoredEvent, subjects: Sequence[str]) -> bool:
+    return any(each in subjects for each in decode_line(event.line).subjects)
 
 
 def _events_of_types(

@@ -29,6 +29,7 @@ from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.timeline import Timeline
+from ganger.questions.named_objects import ResolvedName
 from ganger.replay.replay import ReplayResult
 from ganger.report.totals import Report
 from ganger.whatif.remedy_simulation import TriedHelp
@@ -313,6 +314,7 @@ _ANSWERS: Final = (
     StoryPage,
     RejectionPage,
     RejectionCounts,
+    ResolvedName,
     Timeline,
     Changes,
     DisagreementList,

@@ -30,9 +30,7 @@ MAX_INT64 = 2**63 - 1
 At = Annotated[str | None, Query(description=AT_HELP)]
 From = Annotated[str | None, Query(alias="from", description="the same as `since`")]
 To = Annotated[str | None, Query(description="the same as `until`")]
-After = Annotated[int, Query(ge=0, description="only events after this position")]
 Position = Annotated[int, Path(ge=0, description="a position of the event log")]
-Limit = Annotated[int, Query(ge=1, le=10_000, description="at most so many")]
 
 
 def parse_moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = False) -> Moment:

@@ -13,7 +13,6 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from pydantic import Field
 
-from ganger.advising.logged_advice import ADVISED, newest_decisions
 from ganger.api.clusters import ExistingCluster
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, QuestionPageRoute, resolve_time_field
 from ganger.api.pages.links import ROOT
@@ -34,12 +33,10 @@ from ganger.history.rejections import (
     RejectionFilter,
     count_rejections,
     is_wanted_namespace,
-    object_events,
-    parse_period,
     rejection_notes,
 )
+from ganger.history.selection import parse_period, select_decisions
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
 from ganger.why.rejection_causes.waits import LATE_NOTE, FoldedWait
 from ganger.worker.cluster import Cluster
 
@@ -150,7 +147,7 @@ def _wait_row(wait: FoldedWait) -> _Row:
 
 def _other_rows(cluster: Cluster, wanted: RejectionFilter, *, after: int, before: int) -> Iterator[_Row]:
     """Yield the successful attempts and the advice between two positions, newest first."""
-    for stored in _decision_events(cluster, wanted, after=after, before=before):
+    for stored in select_decisions(cluster, wanted, after=after, before=before):
         decision = decode_attempt_or_advice(stored)
         if not is_wanted_namespace(Ref.parse(decision.entity).namespace, wanted):
             continue
@@ -180,18 +177,6 @@ def _success_row(cluster: Cluster, stored: StoredEvent, attempt: GroupAttempted)
         text=f"{count_noun(count_placed_pods(findings), 'Pod')} placed in attempt {attempt.number}",
         scheduler=attempt.scheduler,
     )
-
-
-def _decision_events(
-    cluster: Cluster, wanted: RejectionFilter, *, after: int, before: int
-) -> Iterator[StoredEvent]:
-    period = parse_period(cluster, wanted)
-    after = max(after, period.after)
-    last = min(before - 1, period.last)
-    if wanted.object is None:
-        return newest_decisions(cluster, after=after, until=last)
-    events = {each for each in object_events(cluster, wanted.object) if each.type in (ATTEMPT, ADVISED)}
-    return (each for each in sorted(events, reverse=True) if after < each.position <= last)
 
 
 def _small_events(cluster: Cluster, rows: list[_Row]) -> dict[int, object]:

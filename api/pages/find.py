@@ -10,18 +10,28 @@ from ganger.api.clusters import AllClusters, ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.pages.frame import At, PageFrame, PageRoute, render_stateless_page, resolve_human_time
 from ganger.api.pages.links import ROOT, Links
+from ganger.api.subjects import make_name_resolver
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
+from ganger.domain.errors import Forbidden, NotFound
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.domain.state.state import State
 from ganger.history.lookup.partial_names import objects_with_similar_name
-from ganger.history.lookup.search import search_objects
+from ganger.history.lookup.search import search_objects, to_search_result
 from ganger.history.times.moments import is_position_time_or_age
 from ganger.history.times.written_times import AGE
+from ganger.questions.errors import WrongUse
+from ganger.questions.named_objects import Purpose
+from ganger.questions.targets import NameQuery
 from ganger.store.catalog import stream_names, stream_summaries
 from ganger.worker.cluster import Cluster
 
 MAX_RESULTS: Final = 50
+
+_NO_NAMESPACE: Final = "-"
+"""No namespace has this name, so the search prefers none."""
 
 SearchText = Annotated[str, Query(alias="object", max_length=500)]
 
@@ -60,7 +70,10 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
     with state_as_of(cluster, at) as (current, now):
         state = copy_state(current)  # the scheduler must not wait for a search
     sees = make_visibility_predicate(request)
-    results = search_objects(cluster, state, name, limit=MAX_RESULTS + 1, sees=sees)
+    if (named := _resolve_whole_name(request, cluster, state, name)) is not None:
+        results = [to_search_result(cluster, state, named)]
+    else:
+        results = search_objects(cluster, state, name, limit=MAX_RESULTS + 1, sees=sees)
     allowed = filter(user_access_of(request).can_access_cluster, stream_names(cluster.log.store))
     clusters = [each for each in allowed if name in each.lower()]
     if len(results) == 1 and not clusters:
@@ -85,6 +98,16 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
         if results or clusters
         else objects_with_similar_name(state, name.rpartition("/")[2], sees),
     )
+
+
+def _resolve_whole_name(request: Request, cluster: Cluster, state: State, text: str) -> Ref | None:
+    """Return what the command would take for a whole name; None if the page must list what it may mean."""
+    resolver = make_name_resolver(request, cluster, Purpose.HISTORY, lambda: state)
+    try:
+        named = resolver.resolve(NameQuery((text,), _NO_NAMESPACE, only=False)).ref
+    except (NotFound, Forbidden, WrongUse):
+        return None
+    return named if named.name == text.rpartition("/")[2] else None
 
 
 def _find_creation_within_minute(cluster: Cluster, subject: str, now: int) -> int | None:

@@ -1,26 +1,29 @@
 """Attempts to schedule, with their findings and decisions."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from itertools import islice
 from typing import Annotated
 
 import msgspec
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
+from pydantic import Field
 
-from ganger.advising.logged_advice import ADVISED, newest_decisions
+from ganger.advising.logged_advice import ADVISED
 from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import encode_log_item, encode_log_page, raw_json_reply
 from ganger.api.schemas import AttemptPage, AttemptRecord, openapi_responses
+from ganger.api.selection_query import SelectionQuery
 from ganger.api.subjects import parse_subject
 from ganger.api.tenants.answers import make_visibility_predicate
-from ganger.api.url_parameters import After, Limit, Position, check_not_future
+from ganger.api.url_parameters import Position, check_not_future
 from ganger.domain.describing.event_summaries import OUTCOME_LABELS
 from ganger.domain.errors import NotFound
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
+from ganger.history.selection import select_decisions
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster
@@ -44,9 +47,17 @@ _decode = msgspec.json.Decoder(_AttemptLine).decode
 
 _OUTCOMES = (*OUTCOME_LABELS, WOULD_START, INCOMPLETE, WOULD_NOT_BIND)
 
-Before = Annotated[int | None, Query(ge=1, description="only attempts before this position")]
-Entity = Annotated[str | None, Query(description="only attempts of this entity: PodGroup/default/trainer")]
-Outcome = Annotated[str | None, Query(description=f"only attempts with this outcome: {', '.join(_OUTCOMES)}")]
+
+class AttemptQuery(SelectionQuery):
+    """The parameters of the list."""
+
+    entity: str | None = Field(
+        None, description="only attempts of exactly this entity: PodGroup/default/trainer"
+    )
+    outcome: str | None = Field(None, description=f"only attempts with this outcome: {', '.join(_OUTCOMES)}")
+    after: int = Field(0, ge=0, description="only attempts after this position")
+    before: int | None = Field(None, ge=1, description="only attempts before this position")
+    limit: int = Field(100, ge=1, le=10_000, description="at most so many")
 
 
 @router.get(
@@ -54,27 +65,15 @@ Outcome = Annotated[str | None, Query(description=f"only attempts with this outc
     summary="Attempts, newest first",
     responses=openapi_responses(AttemptPage, 400, 404, 410, 429),
 )
-def attempts(
-    request: Request,
-    served: ExistingCluster,
-    entity: Entity = None,
-    outcome: Outcome = None,
-    after: After = 0,
-    before: Before = None,
-    limit: Limit = 100,
-) -> Response:
+def attempts(request: Request, served: ExistingCluster, query: Annotated[AttemptQuery, Query()]) -> Response:
     """Each with its findings. `/attempts/{position}` also has the decision. A recorded cluster has advice."""
-    if outcome is not None and outcome not in _OUTCOMES:
-        raise bad_value_error("outcome", outcome, f"must be one of {', '.join(_OUTCOMES)}")
-    check_not_future(served.cluster, after, "after")
+    if query.outcome not in (None, *_OUTCOMES):
+        raise bad_value_error("outcome", query.outcome, f"must be one of {', '.join(_OUTCOMES)}")
+    check_not_future(served.cluster, query.after, "after")
     served.cluster.refresh_if_empty()
-    until = None if before is None else before - 1
-    subject = None if entity is None else parse_subject(request, entity)
-    found = _matching_attempts(
-        served.cluster, subject, outcome, after, until, make_visibility_predicate(request)
-    )
-    page = list(islice(found, limit))
-    more = len(page) == limit and next(found, None) is not None
+    found = _matching_attempts(request, served.cluster, query)
+    page = list(islice(found, query.limit))
+    more = len(page) == query.limit and next(found, None) is not None
     return raw_json_reply(encode_log_page(page, next=page[-1].position if more else None))
 
 
@@ -101,28 +100,16 @@ def attempt(served: ExistingCluster, position: Position) -> Response:
     return raw_json_reply(body)
 
 
-def _matching_attempts(
-    cluster: Cluster,
-    subject: str | None,
-    outcome: str | None,
-    after: int,
-    until: int | None,
-    sees: Callable[[str], bool],
-) -> Iterator[StoredEvent]:
-    """Yield the scheduling attempts that match the filters, between two log positions, newest first."""
-    if subject is None:
-        found = newest_decisions(cluster, after=after, until=until)
-    else:
-        found = cluster.log.history(subject, after=after, until=until, newest_first=True)
-    for event in found:
-        if event.type in (ATTEMPT, ADVISED):
-            payload = _decode(event.line).payload
-            if (
-                outcome in (None, payload.outcome)
-                and subject in (None, payload.entity)
-                and sees(payload.entity)
-            ):
-                yield event
+def _matching_attempts(request: Request, cluster: Cluster, query: AttemptQuery) -> Iterator[StoredEvent]:
+    """Yield the attempts that match the query and that the user may see, newest first."""
+    entity = None if query.entity is None else parse_subject(request, query.entity)
+    wanted = query.to_selection(request, cluster)
+    sees = make_visibility_predicate(request)
+    for event in select_decisions(cluster, wanted, after=query.after, before=query.before, subject=entity):
+        payload = _decode(event.line).payload
+        is_wanted = query.outcome in (None, payload.outcome) and entity in (None, payload.entity)
+        if is_wanted and sees(payload.entity):
+            yield event
 
 
 def _later_events_of_same_batch(log: EventLog, first: int) -> Iterator[StoredEvent]:

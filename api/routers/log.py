@@ -1,13 +1,16 @@
 """The event log: its events as they are stored, its head, and following it."""
 
+from functools import partial
 from typing import Annotated, Any
 
 import msgspec
 from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response, StreamingResponse
-from starlette.concurrency import run_in_threadpool
+from pydantic import Field
 
 from ganger.api.clusters import ExistingCluster
+from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
+from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.reading import parse_resource_version
 from ganger.api.log_stream import (
     MEDIA_TYPE,
@@ -18,13 +21,14 @@ from ganger.api.log_stream import (
 )
 from ganger.api.replies import JSON, encode_log_item, encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import Entry, Head, openapi_responses
+from ganger.api.selection_query import SelectionQuery
 from ganger.api.subjects import parse_subject
-from ganger.api.url_parameters import TYPES_HELP, After, Limit, Position, check_event_types, check_not_future
+from ganger.api.url_parameters import TYPES_HELP, Position, check_event_types, check_not_future
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.log_pages import LogPage
-
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
+from ganger.history.selection import parse_period, sorted_object_events
+from ganger.worker.cluster import Cluster
 
 NDJSON = "application/x-ndjson"
 
@@ -34,29 +38,42 @@ Accept = Annotated[
         description=f"`{JSON}` for a page, `{NDJSON}` for one item a line, `{MEDIA_TYPE}` to follow the log"
     ),
 ]
-Subjects = Annotated[
-    tuple[str, ...],
-    Query(max_length=16, description="only events about one of these objects, such as `pg/default/trainer`"),
-]
-Types = Annotated[tuple[str, ...], Query(alias="type", description=TYPES_HELP)]
 LastEventId = Annotated[
     str | None, Header(alias="last-event-id", description="the id of the last event a follower has seen")
 ]
 
 
+class LogQuery(SelectionQuery):
+    """The parameters of the log."""
+
+    subject: list[str] = Field(
+        [], max_length=16, description="only events about one of these objects, such as `pg/default/trainer`"
+    )
+    type: list[str] = Field([], description=TYPES_HELP)
+    after: int = Field(0, ge=0, description="only events after this position")
+    limit: int = Field(100, ge=1, le=10_000, description="at most so many")
+
+
+class _LogRoute(LimitedRoute):
+    """A route that is limited like a long list if it must search for a name."""
+
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        return concurrency_limits_of(request).lists if request.query_params.get("object") else None
+
+
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=_LogRoute)
+
+
 @router.get(
     "/log",
     summary="Events as stored",
-    responses=openapi_responses(LogPage, 400, 404, 410, texts=(NDJSON, MEDIA_TYPE)),
+    responses=openapi_responses(LogPage, 400, 404, 410, 429, texts=(NDJSON, MEDIA_TYPE)),
 )
-async def log(
+def log(
     request: Request,
     served: ExistingCluster,
     *,
-    subject: Subjects = (),
-    types: Types = (),
-    after: After = 0,
-    limit: Limit = 100,
+    query: Annotated[LogQuery, Query()],
     accept: Accept = JSON,
     last_event_id: LastEventId = None,
 ) -> Response:
@@ -64,23 +81,38 @@ async def log(
 
     They have no names, so `onmessage` of an `EventSource` gets them all.
     """
-    check_event_types(types)
-    events = served.cluster.log
-    subjects = [await run_in_threadpool(parse_subject, request, each, "subject") for each in subject]
-    if MEDIA_TYPE in accept:
-        field = "Last-Event-ID" if last_event_id else "after"
-        start = parse_resource_version(last_event_id, field) if last_event_id else after
-        await run_in_threadpool(check_not_future, served.cluster, start, field)
-        await run_in_threadpool(resolve_start_position, events, start)
+    check_event_types(query.type)
+    cluster = served.cluster
+    is_stream = MEDIA_TYPE in accept
+    if is_stream and query.until:
+        raise bad_value_error("until", query.until, "cannot be used with a stream, which has no end")
+    subjects = [parse_subject(request, each, "subject") for each in query.subject]
+    wanted = query.to_selection(request, cluster)
+    of_object = None if wanted.object is None else partial(sorted_object_events, cluster, wanted.object)
+    period = parse_period(cluster, wanted)
+    start = _start_position(cluster, query.after, last_event_id if is_stream else None)
+    after = max(start, period.after)
+    if is_stream:
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-        frames = prepend_sse_comment(stream_sse_events(events, served.tail, start, subjects, types))
-        return StreamingResponse(frames, media_type=MEDIA_TYPE, headers=headers)
-    await run_in_threadpool(check_not_future, served.cluster, after, "after")
-    found = await run_in_threadpool(read_filtered_events, events, after, limit + 1, subjects, types)
-    page = found[:limit]
+        frames = stream_sse_events(cluster.log, served.tail, after, subjects, query.type, of_object)
+        return StreamingResponse(prepend_sse_comment(frames), media_type=MEDIA_TYPE, headers=headers)
+    found = read_filtered_events(
+        cluster.log, after, query.limit + 1, subjects, query.type, until=period.last, of_object=of_object
+    )
+    page = found[: query.limit]
     if NDJSON in accept:
         return Response(b"".join(encode_log_item(event) + b"\n" for event in page), media_type=NDJSON)
-    return raw_json_reply(encode_log_page(page, next=page[-1].position if len(found) > limit else None))
+    return raw_json_reply(encode_log_page(page, next=page[-1].position if len(found) > query.limit else None))
+
+
+def _start_position(cluster: Cluster, after: int, last_event_id: str | None) -> int:
+    """Return the position after which the client wants to go on. Raises Expired if the log lacks it."""
+    field = "after"
+    if last_event_id:
+        field = "Last-Event-ID"
+        after = parse_resource_version(last_event_id, field)
+    check_not_future(cluster, after, field)
+    return resolve_start_position(cluster.log, after)
 
 
 @router.get("/log/head", summary="The newest event", responses=openapi_responses(Head, 404))

@@ -6,9 +6,9 @@ from typing import Annotated, Final, Literal
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from msgspec.structs import replace
-from pydantic import BaseModel, Field
+from pydantic import Field
 
-from ganger.api.access import CLUSTER_KEY, PathRight, ResourceRight, list_pods_right, user_access_of
+from ganger.api.access import CLUSTER_KEY, PathRight, ResourceRight, user_access_of
 from ganger.api.clusters import ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import (
     ConcurrencyLimit,
@@ -16,14 +16,13 @@ from ganger.api.concurrency_limits import (
     concurrency_limits_of,
     has_disconnected,
 )
-from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
-from ganger.api.routers.history import find_job
 from ganger.api.schemas import openapi_responses
+from ganger.api.selection_query import SelectionQuery
 from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import find_kind, kind_named
+from ganger.domain.kube.kinds import kind_named
 from ganger.history.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.history.rejections import (
     DEFAULT_DEADLINE_S,
@@ -34,7 +33,6 @@ from ganger.history.rejections import (
     find_rejections,
     needs_examiner,
 )
-from ganger.history.times.moments import MOMENT_FORMS
 from ganger.why.rejection_causes.waits import WaitExaminer
 from ganger.worker.cluster import Cluster
 
@@ -55,27 +53,23 @@ class _RejectionsRoute(LimitedRoute):
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=_RejectionsRoute)
 
 
-class FilterQuery(BaseModel):
+class FilterQuery(SelectionQuery):
     """The parameters that select rejections. An empty value, as a form sends it, selects all."""
 
-    since: str | None = Field(None, description=f"from this time on: {MOMENT_FORMS}")
-    until: str | None = Field(None, description=f"up to and including this time: {MOMENT_FORMS}")
     namespace: str | None = Field(None, description="only this namespace")
     reason: str | None = Field(None, description="only rejections with this reason: Insufficient cpu")
     cause: str | None = Field(None, description="only rejections with this cause: scheduling.taints")
-    object: str | None = Field(None, description="only this Pod, group or job: podgroup/default/trainer")
 
     def to_filter(self, request: Request, cluster: Cluster) -> RejectionFilter:
         """Return the filter for the request's user. Raises BadRequest, Forbidden or NotFound."""
         access = user_access_of(request)
-        namespace = self.namespace or "default"
         return RejectionFilter(
             since=self.since,
             until=self.until,
             namespace=self.namespace,
             reason=self.reason,
             cause=self.cause,
-            object=_parse_object(request, cluster, self.object, namespace) if self.object else None,
+            object=self.find_object(request, cluster, self.namespace),
             can_see_namespace=None if access.sees_all else access.can_see_namespace,
             redact=make_redactor(request),
         )
@@ -160,19 +154,3 @@ def _with_links_below(
         replace(each, example=with_prefix(each.example)) if each.example else each for each in answer.items
     )
     return replace(answer, items=tuple(counts))
-
-
-def _parse_object(request: Request, cluster: Cluster, text: str, default_namespace: str) -> Ref:
-    parts = text.split("/")
-    if len(parts) == 2:
-        parts.insert(1, default_namespace)
-    if len(parts) != 3 or not all(parts):
-        raise bad_value_error("object", text, "must be of the form KIND/NAMESPACE/NAME or KIND/NAME")
-    kind_name, namespace, name = parts
-    access = user_access_of(request)
-    if not access.sees_all:
-        access.require_rights(list_pods_right(namespace))
-    kind = find_kind(kind_name)
-    if kind is None:
-        return find_job(cluster, kind_name, namespace, name)
-    return Ref(kind.name, namespace if kind.namespaced else "", name)

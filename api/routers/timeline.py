@@ -10,11 +10,12 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
-from ganger.api.subjects import parse_subject
+from ganger.api.subjects import resolve_parameter
 from ganger.api.url_parameters import From, To, parse_optional_moment, pick_aliased_parameter
-from ganger.domain.kube.kinds import kind_named
-from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline, build_timeline
+from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline
 from ganger.history.times.moments import MOMENT_FORMS
+from ganger.questions.named_objects import Purpose
+from ganger.questions.named_timeline import build_timeline_of
 from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
@@ -24,7 +25,7 @@ Until = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; now if left ou
 Points = Annotated[int, Query(ge=MIN_POINTS, le=MAX_POINTS, description="at most so many samples")]
 About = Annotated[
     str | None,
-    Query(alias="object", description="a gang or a Pod, such as PodGroup/default/trainer: also its attempts"),
+    Query(alias="object", description="a job, a gang or a Pod, such as ml/train: also its attempts"),
 ]
 
 
@@ -49,11 +50,11 @@ def cluster_over_time(
         cluster, *pick_aliased_parameter("since", since, "from", from_), may_precede=True
     )
     last = parse_optional_moment(cluster, *pick_aliased_parameter("until", until, "to", to))
-    subject = None
+    named = None
     if about is not None:
-        kind, _, key = parse_subject(request, about, "object").partition("/")
-        subject = kind_named(kind), key
-    found = build_timeline(cluster, first, last, points=points, about=subject)
+        at = None if last is None else str(last.position)
+        named = resolve_parameter(request, cluster, about, Purpose.OBJECT, at=at)
+    found = build_timeline_of(cluster, named, first, last, points=points)
     return json_reply(
         add_gpu_counts_to_timeline(cluster, found, is_asked=gpus)
         if user_access_of(request).sees_all

@@ -16,7 +16,7 @@ from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
 from ganger.history.excerpt import Excerpt
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
-from ganger.history.rejections import can_be_scheduled, object_events
+from ganger.history.selection import can_be_scheduled, object_events
 from ganger.history.times.moments import Moment
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
@@ -44,7 +44,7 @@ def attempts_of(
     if not can_be_scheduled(ref):
         return []
     last = cluster.log.head().position if until is None else until
-    events = {each for each in object_events(cluster, ref) if each.position > after}
+    events = set(object_events(cluster, ref, after=after))
     rejections = RejectionReader(cluster).read_containing(events, after, last, newest_first=False)
     if ref.kind == POD_GROUP.name:  # it is rejected with its tree, but can start alone
         events = set(Excerpt(cluster, ref).events(after=after))

@@ -64,20 +64,19 @@ def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
     return list(subjects)[0 if has_own_events else 1 :]
 
 
-def find_owning_job(cluster: Cluster, child: Ref, kind: str, name: str) -> Ref:
+def find_owning_job(cluster: Cluster, child: Ref, kind: str | None, name: str) -> Ref:
     """Return the job `kind/name` if the log shows that it owns this Pod or group; else return `child`.
 
-    This finds a job whose own object was never recorded, and whose Pods are gone.
+    This finds a job whose own object was never recorded, and whose Pods are gone. None is any kind.
     """
     for stored in cluster.log.history(child.subject):
         if stored.type == f"{child.kind}Added":
             maker = OwnerMetadata.from_metadata(cluster.manifest_at(stored.position)["metadata"])
             for owner in maker.owners:
                 for each in (owner, maker.parent_by_labels(owner), *guess_parents_by_name(owner)):
-                    if each is not None and (normalize_kind(each.qualified), each.name) == (
-                        normalize_kind(kind),
-                        name,
-                    ):
+                    if each is None or each.name != name:
+                        continue
+                    if kind is None or normalize_kind(kind) == normalize_kind(each.qualified):
                         return Ref(each.kind, child.namespace, name)
     return child
 

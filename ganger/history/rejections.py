@@ -3,7 +3,6 @@
 This module reads only events. Causes and jobs need past States, and come from an `Examiner`.
 """
 
-import json
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -13,16 +12,11 @@ from typing import Final, Protocol, TypeAlias
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.findings.finding import Outlook
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, find_kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import first_few, nearest_name
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
-from ganger.history.excerpt import Excerpt
 from ganger.history.gaps import gap_notes
-from ganger.history.lives import descendant_group_events, find_root_composites
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.rejection_items import (
     NOT_EXAMINED,
@@ -33,12 +27,16 @@ from ganger.history.rejection_items import (
     RejectionPage,
     to_item,
 )
-from ganger.history.times.moments import log_start_time, parse_time_us
-from ganger.history.times.present import (
-    present_time,
-    stopped_recorder_notes,
+from ganger.history.selection import (
+    EventSelection,
+    describe_log_start,
+    invalid_value_error,
+    object_events,
+    parse_period,
+    require_schedulable,
 )
-from ganger.store.chain import StoredEvent
+from ganger.history.times.moments import log_start_time
+from ganger.history.times.present import stopped_recorder_notes
 from ganger.worker.cluster import Cluster
 
 GROUPINGS: Final = ("reason", "namespace", "gang", "job", "cause")
@@ -63,22 +61,18 @@ PARTIAL_NOTE: Final = "These are only the rejections of the namespaces in which 
 
 
 @dataclass(frozen=True, kw_only=True)
-class RejectionFilter:
+class RejectionFilter(EventSelection):
     """The rejections to select. None selects all.
 
-    `since` and `until` are inclusive, and each is a position, an RFC 3339 time or an age. `reason` is a whole
-    reason, and `cause` a code of `why`, in upper or lower case. `object` is a Pod, a group or a job.
+    `reason` is a whole reason, and `cause` a code of `why`, in upper or lower case.
 
     The two functions are for a reader of some namespaces. `redact` hides the names of other tenants in a
     reason before it is compared or counted, so that a filter cannot confirm a guess.
     """
 
-    since: str | None = None
-    until: str | None = None
     namespace: str | None = None
     reason: str | None = None
     cause: str | None = None
-    object: Ref | None = None
     can_see_namespace: Callable[[str], bool] | None = None
     redact: Callable[[str], str] | None = None
 
@@ -177,7 +171,7 @@ def count_rejections(
 ) -> RejectionCounts:
     """Count the rejections. A limit keeps the largest counts. Raises as `find_rejections`."""
     if by not in GROUPINGS:
-        raise _bad_value_error("by", by, f"must be one of {', '.join(GROUPINGS)}")
+        raise invalid_value_error("by", by, f"must be one of {', '.join(GROUPINGS)}")
     rejections = select_rejections(cluster, wanted, replace(paging, newest_first=False))
     cause_examiner = examiner if by == "cause" or wanted.cause else None
     gangs: Counter[str] = Counter()
@@ -245,49 +239,6 @@ class _Tally:
         )
 
 
-@dataclass(frozen=True)
-class Period:
-    """The positions in (`after`, `last`], and their times. `after` is 0 if a time precedes the log."""
-
-    after: int
-    last: int
-    since_us: int
-    until_us: int
-
-
-def parse_period(cluster: Cluster, wanted: RejectionFilter) -> Period:
-    log = cluster.log
-    start = log.head_before_start()
-    since = wanted.since or "0"
-    until = wanted.until or str(log.head().position)
-    since_us = _parse_time(cluster, "since", since)
-    until_us = _parse_time(cluster, "until", until)
-    are_positions = since.isdecimal() and until.isdecimal()
-    is_reversed = int(since) > int(until) if are_positions else since_us > until_us
-    if wanted.since and wanted.until and is_reversed:
-        raise _bad_value_error("since", since, f"must be at or before until, which is {until}")
-    ends_before_log = int(until) <= start.position if until.isdecimal() else until_us < start.at
-    if wanted.until and start.position and ends_before_log:
-        raise Expired(f"the period until {until} was pruned: {_describe_log_start(cluster)}")
-    if since.isdecimal():
-        after = max(int(since) - 1, 0)
-    else:
-        after = log.position_at(since_us - 1) if since_us > start.at else 0
-    last = int(until) if until.isdecimal() else log.position_at(until_us)
-    return Period(after, last, since_us, until_us if wanted.until else max(until_us, present_time(cluster)))
-
-
-def _parse_time(cluster: Cluster, field: str, text: str) -> int:
-    try:
-        return parse_time_us(cluster, text)
-    except ValueError as error:
-        raise _bad_value_error(field, text, str(error)) from error
-
-
-def _bad_value_error(field: str, value: str, rule: str) -> BadRequest:
-    return BadRequest(f"{field}: Invalid value: {json.dumps(value)}: {rule}")
-
-
 def select_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging) -> Iterator[LoggedRejection]:
     period = parse_period(cluster, wanted)
     after = max(period.after, paging.after)
@@ -296,6 +247,7 @@ def select_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging)
     if wanted.object is None:
         rejections = reader.read_all(after, last, newest_first=paging.newest_first)
     else:
+        require_schedulable(wanted.object)
         events = object_events(cluster, wanted.object)
         rejections = reader.read_containing(events, after, last, newest_first=paging.newest_first)
     return filter_rejections(rejections, wanted)
@@ -329,25 +281,6 @@ def _redact_reasons(rejection: LoggedRejection, redact: Callable[[str], str]) ->
     return msgspec.structs.replace(rejection, reasons=tuple(reasons))
 
 
-def can_be_scheduled(ref: Ref) -> bool:
-    """Return True for a Pod, a group or a job."""
-    return find_kind(ref.kind) in (None, POD, POD_GROUP, COMPOSITE_POD_GROUP)
-
-
-def object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
-    """Yield the history of a Pod, a group or a job. A group also has the events of its whole tree."""
-    if not can_be_scheduled(ref):
-        rule = "must be a Pod, a PodGroup, a CompositePodGroup or a job"
-        raise _bad_value_error("object", ref.subject, rule)
-    excerpt = Excerpt(cluster, ref).require_existing()
-    yield from excerpt.events()
-    if excerpt.kind in (POD_GROUP, COMPOSITE_POD_GROUP):
-        for root in find_root_composites(cluster, ref.subject):
-            yield from cluster.log.history(root)
-            if cluster.state.observed is not None:  # ganger's own attempts are all about the root
-                yield from descendant_group_events(cluster, root, excerpt.last_position)
-
-
 def rejection_notes(
     cluster: Cluster, wanted: RejectionFilter, examiner: Examiner | None, *, is_empty: bool
 ) -> Iterator[str]:
@@ -364,7 +297,7 @@ def rejection_notes(
     if is_snapshot_without_history(cluster.state):
         yield SNAPSHOT_NOTE
     if period.after < cluster.log.position_before_start():
-        yield f"Earlier rejections were pruned, or not exported: {_describe_log_start(cluster)}."
+        yield f"Earlier rejections were pruned, or not exported: {describe_log_start(cluster)}."
     head = cluster.log.head()
     if head.position and head.at < period.since_us:
         yield f"The log ends before this period, at {rfc3339(head.at)}."
@@ -383,8 +316,3 @@ def _other_namespaces(cluster: Cluster, wanted: RejectionFilter) -> list[str]:
     others = {each.namespace for each in everywhere if each.namespace != wanted.namespace}
     nearest = nearest_name(wanted.namespace or "", others)
     return sorted(others, key=lambda name: (name != nearest, name))
-
-
-def _describe_log_start(cluster: Cluster) -> str:
-    start = cluster.log.head_before_start()
-    return f"the log begins after position {start.position}, at {rfc3339(start.at)}"

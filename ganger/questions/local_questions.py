@@ -5,15 +5,11 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import find_kind
-from ganger.history.times.present import (
-    present_time,
-)
+from ganger.history.times.present import present_time
 from ganger.questions.moments import parse_moment_option, parse_time_option, resolve_local_time
-from ganger.questions.named_objects import find_job_or_object, find_object, split_name_if_job_kind
+from ganger.questions.named_objects import Purpose, ResolvedName, resolve_history_target, resolve_name
 from ganger.questions.notes import progress_bar
-from ganger.questions.targets import NameQuery, PeriodQuery, split_name
+from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -23,6 +19,7 @@ if TYPE_CHECKING:
     from ganger.history.log_pages import LogPage
     from ganger.history.rejection_items import RejectionCounts, RejectionPage
     from ganger.history.rejections import Paging, RejectionFilter
+    from ganger.history.times.moments import Moment
     from ganger.questions.requested_changes import WhatIfOptions
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
@@ -59,24 +56,49 @@ class LocalQuestions:
         cluster = self.cluster
         position, now = parse_moment_option(cluster, at) or (None, None)
         with add_gaps_to_not_found(cluster, now or present_time(cluster)):
-            asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
+            asked = resolve_name(cluster, target, Purpose.WHY, position)
         budget = search_budget(deadline)
-        if isinstance(asked, Ref):
-            return why_job(cluster, asked, position=position, now=now, level=level, budget=budget), True
-        return why(cluster, *asked, position=position, now=now, level=level, budget=budget), False
+        if asked.job is not None:
+            return why_job(cluster, asked.ref, position=position, now=now, level=level, budget=budget), True
+        kind = asked.stored_object.kind
+        key = asked.ref.key
+        return why(cluster, kind, key, position=position, now=now, level=level, budget=budget), False
 
     def reproduce(
         self, target: NameQuery, *, at: str | None, redact: bool, deadline: float | None
     ) -> "Reproduction":
-        """Return the fewest objects that give the answer for `target`. Shows progress on a terminal."""
+        """Return the fewest objects that give the answer for `target`. Shows progress on a terminal.
+
+        Without `at`, a job that no longer waits is taken at its last rejection, and the first note says so.
+        """
+        from ganger.history.times.moments import Moment
+        from ganger.reproduce.last_rejection import find_past_rejection
+        from ganger.reproduce.reproduce import NothingToReproduce, NotReproducible
+
+        cluster = self.cluster
+        moment = parse_moment_option(cluster, at) or Moment(cluster.position, present_time(cluster))
+        asked = resolve_name(cluster, target, Purpose.WHY, moment.position)
+        past = find_past_rejection(cluster, asked.ref) if at is None else None
+        if past is None:
+            return self._reproduce_at(moment, asked, redact=redact, deadline=deadline)
+        try:
+            reproduction = self._reproduce_at(past.moment, asked, redact=redact, deadline=deadline)
+        except (NothingToReproduce, NotReproducible) as error:
+            raise type(error)(f"{past.note}; at that position, {error}") from error
+        return replace(reproduction, notes=(past.note, *reproduction.notes))
+
+    def _reproduce_at(
+        self, moment: "Moment", asked: ResolvedName, *, redact: bool, deadline: float | None
+    ) -> "Reproduction":
         from ganger.reproduce.redacting import open_redacted
         from ganger.reproduce.reproduce import reproduce, require_pod_or_group
 
         cluster = self.cluster
-        position, now = parse_moment_option(cluster, at) or (cluster.position, present_time(cluster))
-        asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
-        state = cluster.state_at(position)
-        job = asked if isinstance(asked, Ref) else require_pod_or_group(state, *asked)
+        now = moment.now
+        state = cluster.state_at(moment.position)
+        job = asked.ref
+        if asked.job is None:
+            job = require_pod_or_group(state, asked.stored_object.kind, job.key)
         with ExitStack() as opened:
             culprits = None
             if redact:
@@ -202,7 +224,7 @@ class LocalQuestions:
         since = resolve_local_time(self.cluster, wanted.since, "--since")
         wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
         if target is not None:
-            wanted = replace(wanted, namespace=None, object=self._resolve_history_target(target, None))
+            wanted = replace(wanted, namespace=None, object=resolve_history_target(self.cluster, target))
         examiner = None
         if needs_examiner(wanted, by, explain=explain):
             from ganger.why.rejection_causes.waits import WaitExaminer
@@ -216,55 +238,35 @@ class LocalQuestions:
         from ganger.whatif.skipped_creators import with_doubts_from_skipped
         from ganger.whatif.whatif import whatif
 
+        moment = parse_moment_option(self.cluster, asked.at)
+        changes = asked.changes.with_resolved_deletions(
+            lambda target: resolve_name(self.cluster, target, Purpose.WHY, moment and moment.position)
+        )
         result = whatif(
             self.cluster,
-            asked.changes.apply_to,
-            at=parse_moment_option(self.cluster, asked.at),
+            changes.apply_to,
+            at=moment,
             span_us=None if asked.span is None else parse_duration_us(asked.span),
             deadline_s=asked.deadline,
             save=asked.save,
-            nodes=asked.changes.nodes,
+            nodes=changes.nodes,
             all_waiting=asked.all_waiting,
-            unknown=asked.changes.jobs_of_unknown_kinds(self.cluster.state),
-            dry_run=asked.changes.dry_run,
-            pod_dry_run=asked.changes.pod_dry_run,
-            skipped=asked.changes.skipped,
+            unknown=changes.jobs_of_unknown_kinds(self.cluster.state),
+            dry_run=changes.dry_run,
+            pod_dry_run=changes.pod_dry_run,
+            skipped=changes.skipped,
         )
-        return with_doubts_from_skipped(result, asked.changes.skipped)
+        return with_doubts_from_skipped(result, changes.skipped)
 
     def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
         from ganger.history.excerpt import Excerpt, ExcerptBound
-        from ganger.history.lookup.find import not_found_with_hint, with_date_of_cut
 
         cluster = self.cluster
         since = parse_moment_option(cluster, period.since, "--since", may_precede=True)
         until = parse_moment_option(cluster, period.until, "--until/--at")
-        ref = self._resolve_history_target(target, until and until.position)
+        ref = resolve_history_target(cluster, target, until and until.position)
         first = ExcerptBound.from_text(period.since, since and since.now)
         excerpt = Excerpt(
             cluster, ref, first, ExcerptBound.from_text(period.until, until and until.now), period.uid
         )
-        if not excerpt.subjects and (kind := find_kind(ref.kind)) is not None:
-            raise with_date_of_cut(cluster.log, not_found_with_hint(cluster.state, kind, ref.key))
         return excerpt.require_existing()
-
-    def _resolve_history_target(self, target: NameQuery, position: int | None) -> Ref:
-        from ganger.history.lookup.recorded_kinds import find_recorded_kind, find_recorded_object
-
-        job = split_name_if_job_kind(target.words)
-        if job is not None and (kind := find_recorded_kind(job.kind or "")):
-            only = target.only or job.namespace is not None
-            namespace = job.namespace or target.namespace
-            return find_recorded_object(self.cluster.log, kind, namespace, job.name, only=only)
-        find = (
-            find_object if job is None and split_name(target.words).kind is not None else find_job_or_object
-        )
-        found = find(self.cluster, target.words, target.namespace, position, only=target.only)
-        if isinstance(found, Ref):
-            return found
-        ref = Ref.parse(f"{found[0].name}/{found[1]}")
-        if job is None or job.kind is None:
-            return ref
-        from ganger.history.job_subjects import find_owning_job
-
-        return find_owning_job(self.cluster, ref, job.kind, job.name.lower())

@@ -1,14 +1,24 @@
-"""Finds objects by the names that users type: with or without a kind, or by the job that made them."""
+"""The one resolver of names, for the command, the server, the page's search, Python and MCP.
 
-from collections.abc import Iterable, Sequence
+A name is `NAME`, `KIND/NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`. Of two words, the first is a kind if
+the cluster has had such an object, and else a namespace. `history/lookup/` does the searching.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from enum import StrEnum
+from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, find_kind
-from ganger.domain.kube.wording import count_noun
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Audience, Ref, always_visible
+from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, find_kind, kind_named
+from ganger.domain.kube.wording import count_noun, nearest_name
 from ganger.questions.notes import print_note
-from ganger.questions.targets import NamedObject, NameParts, split_name
+from ganger.questions.targets import NamedObject, NameQuery, split_name
 
 if TYPE_CHECKING:
     from ganger.domain.state.state import State
@@ -16,142 +26,225 @@ if TYPE_CHECKING:
     from ganger.worker.cluster import Cluster
 
 
-def find_object(
-    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
-) -> tuple[Kind, str]:
-    """Return the kind and key of the object that the user named, as of the log `position`.
+class Purpose(StrEnum):
+    """What a name is looked up for.
 
-    Prints the full name after an inexact match. Searches other namespaces too, unless the name includes one
-    or `only` is set.
+    `why` takes a job or an object. `history` also takes recorded objects, such as quotas. `object` gives a
+    job's gang or Pod instead of the job.
     """
-    from ganger.history.lookup.find import key_with_namespace_fallback
-    from ganger.history.lookup.made_by import find_gangs_and_pods_of_job
-    from ganger.history.lookup.partial_names import find_by_partial_name
 
-    parts = split_name(words)
-    only |= parts.namespace is not None
-    namespace, name = parts.namespace or namespace, _name_to_look_up(cluster, parts)
-    state = cluster.state if position is None else cluster.state_at(position)
-    kind = None if parts.kind is None else _find_non_job_kind(parts.kind)
-    if kind is not None:
-        expected = kind.key_of(namespace, name)
-        key = expected if only else key_with_namespace_fallback(cluster, state, kind, name, namespace)
-        if key != expected:
-            print_note(f"{name} is {kind.singular}/{key}")
-        return kind, key
-    if parts.kind is None:
-        return _pick_and_print_first_match(
-            cluster, state, name, find_by_partial_name(cluster, state, name, namespace, only=only)
-        )
-    return _pick_and_print_first_match(
-        cluster,
-        state,
-        name,
-        find_gangs_and_pods_of_job(cluster, state, parts.kind, name, namespace, only=only),
-    )
+    WHY = "why"
+    HISTORY = "history"
+    OBJECT = "object"
 
 
-def job_without_gang(
-    cluster: "Cluster", words: tuple[str, ...], member: tuple[Kind, str], position: int | None
-) -> Ref | None:
-    """Return the job that the user named, if `find_object` returned one of its Pods as `member`."""
-    from ganger.history.lookup.named_jobs import JobFinder
+class ResolvedName(msgspec.Struct, frozen=True):
+    """What a name means."""
 
-    parts = split_name(words)
-    kind, key = member
-    if kind is not POD or (parts.kind is not None and _find_non_job_kind(parts.kind) is not None):
-        return None
-    state = cluster.state if position is None else cluster.state_at(position)
-    finder = JobFinder(cluster, state, key.partition("/")[0], only=True)
-    name = _name_to_look_up(cluster, parts)
-    match = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
-    return match if isinstance(match, Ref) else None
+    subject: str
+    """The job or the object, as `Kind/namespace/name` or `Kind/name`."""
+    job: str | None = None
+    """The subject of the job that was named. None if the name is that of another object."""
+    notes: tuple[str, ...] = ()
+    """Sentences on how an incomplete name was understood."""
 
+    @property
+    def ref(self) -> Ref:
+        return Ref.parse(self.subject)
 
-def find_job_or_object(
-    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
-) -> Ref | tuple[Kind, str]:
-    """Resolve the name that the user typed to a job, or else to the kind and key of another object."""
-    from ganger.advising.unread_kinds import doubting_not_found
-    from ganger.history.lookup.named_jobs import JobFinder
+    @property
+    def named(self) -> Ref:
+        """Return what the user has named: the job, also if the subject is its gang or Pod."""
+        return Ref.parse(self.job or self.subject)
 
-    parts = split_name(words)
-    if parts.kind is not None and _find_non_job_kind(parts.kind) is not None:
-        with doubting_not_found(cluster.state, ""):
-            return find_object_or_its_gang(cluster, words, namespace, position, only=only)
-    only |= parts.namespace is not None
-    namespace, name = parts.namespace or namespace, _name_to_look_up(cluster, parts)
-    state = cluster.state if position is None else cluster.state_at(position)
-    finder = JobFinder(cluster, state, namespace, only=only)
-    with doubting_not_found(state, namespace if only else ""):
-        match = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
-    if not isinstance(match, Ref):
-        return _pick_and_print_first_match(cluster, state, name, match)
-    if parts.kind is None or match.key != f"{namespace}/{name}":
-        print_note(f"{name} is {match.kind.lower()}/{match.key}")
-    if cluster.is_observed:
-        _print_last_preemption(cluster, state, match.name, match.namespace)
-    return match
+    @property
+    def stored_object(self) -> NamedObject:
+        """Return the subject as an object of a kind that ganger serves. Raises NotFound for a job."""
+        return NamedObject(kind_named(self.ref.kind), self.ref.namespace, self.ref.name)
 
 
-def _name_to_look_up(cluster: "Cluster", parts: NameParts) -> str:
-    """Return a typed name in lower case, unless a gang has it as typed: its label can have capitals."""
-    lowered = parts.name.lower()
-    if lowered == parts.name or (parts.kind is not None and _find_non_job_kind(parts.kind) is not POD_GROUP):
-        return lowered
-    logged = cluster.log.search_object_keys(POD_GROUP.name, parts.name, page=100)
-    return parts.name if any(parts.name in key for key in chain(cluster.state.groups, logged)) else lowered
+def resolve_name(
+    cluster: "Cluster", target: NameQuery, purpose: Purpose, position: int | None = None
+) -> ResolvedName:
+    """Return what the user has named, as of `position`, and print its notes. Raises NotFound, WrongUse."""
+
+    def load_state() -> "State":
+        return cluster.state if position is None else cluster.state_at(position)
+
+    resolved = NameResolver(cluster, purpose, load_state).resolve(target)
+    for note in resolved.notes:
+        print_note(note)
+    return resolved
 
 
-def split_name_if_job_kind(words: tuple[str, ...]) -> NameParts | None:
-    """Split a typed name into kind, namespace and name; None unless its kind is a kind of job."""
-    parts = split_name(words)
-    return parts if parts.kind is not None and _find_non_job_kind(parts.kind) is None else None
+def resolve_history_target(cluster: "Cluster", target: NameQuery, position: int | None = None) -> Ref:
+    """Return the job or the object whose history the user has named. Raises NotFound, WrongUse."""
+    return resolve_name(cluster, target, Purpose.HISTORY, position).ref
 
 
-def _pick_and_print_first_match(
-    cluster: "Cluster", state: "State", name: str, matches: "Sequence[FoundObject]"
-) -> tuple[Kind, str]:
-    first, *others = matches
-    more = f", and {count_noun(len(others), 'other object')}" if others else ""
-    verb = "has made" if first.asked else "is"
-    print_note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
-    if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
-        _print_last_preemption(cluster, state, name, first.key)
-    return first.kind, first.key
+class NameResolver:
+    """Resolves names in one cluster, also those of deleted objects."""
+
+    def __init__(self, cluster: "Cluster", purpose: Purpose, load_state: "Callable[[], State]") -> None:
+        self._cluster = cluster
+        self._purpose = purpose
+        self._load_state = load_state
+        self._sees: Callable[[str], bool] = always_visible
+
+    @cached_property
+    def _state(self) -> "State":
+        return self._load_state()
+
+    def resolve(self, target: NameQuery) -> ResolvedName:
+        """Return what `target` means. Raises NotFound, and WrongUse if it has none of the forms."""
+        kind, namespace, name = split_name(target.words)
+        if namespace is not None:
+            return self._find(kind, namespace, name, only=True)
+        try:
+            return self._find(kind, target.namespace, name, only=target.only)
+        except NotFound as error:
+            if kind is None:
+                raise
+            return self._find_with_word_as_namespace(kind, name, error)
+
+    def _find_with_word_as_namespace(self, word: str, name: str, error_as_kind: NotFound) -> ResolvedName:
+        """Resolve `word/name`. If that fails too, raise the error of the likelier meaning of `word`."""
+        if not self._is_namespace(word):
+            raise self._with_similar_namespace(word, name, error_as_kind) from None
+        try:
+            resolved = self._find(None, word, name, only=True)
+        except NotFound:
+            if is_well_known_kind(word):
+                raise error_as_kind from None
+            raise
+        if resolved.ref.namespace != word:  # a name without a kind also finds nodes
+            raise NotFound(f"nothing in namespace {word} has {name!r} in its name", name=name) from None
+        return resolved
+
+    def _is_namespace(self, word: str) -> bool:
+        from ganger.history.lookup.namespaces import has_had_namespace
+
+        return has_had_namespace(self._cluster, self._state, word)
+
+    def _with_similar_namespace(self, word: str, name: str, error: NotFound) -> NotFound:
+        from ganger.history.lookup.namespaces import current_namespaces
+
+        if is_well_known_kind(word):
+            return error
+        meant = nearest_name(word, current_namespaces(self._state))
+        if meant is None:
+            return error
+        return NotFound(f"{word}/{name} not found; did you mean the namespace {meant}?", name=name)
+
+    def _find(self, kind_word: str | None, namespace: str, name: str, *, only: bool) -> ResolvedName:
+        """Search `namespace`, and unless `only` is set, then all others."""
+        from ganger.advising.unread_kinds import doubting_not_found
+
+        if kind_word is None:
+            return self._find_job(None, namespace, self._name_to_look_up(name), only=only)
+        if (kind := find_stored_kind(kind_word)) is not None:
+            name = self._name_to_look_up(name) if kind is POD_GROUP else name.lower()
+            with doubting_not_found(self._state, ""):
+                return self._find_stored_object(kind, namespace, name, only=only)
+        if self._purpose is Purpose.HISTORY:
+            from ganger.history.lookup.recorded_kinds import find_recorded_kind, find_recorded_object
+
+            if (kind := find_recorded_kind(kind_word)) is not None:
+                return ResolvedName(
+                    find_recorded_object(self._cluster.log, kind, namespace, name, only=only).subject
+                )
+        return self._find_job(kind_word, namespace, name.lower(), only=only)
+
+    def _name_to_look_up(self, name: str) -> str:
+        """Return a typed name in lower case, unless a gang has it as typed: its label can have capitals."""
+        if name == name.lower():
+            return name
+        logged = self._cluster.log.search_object_keys(POD_GROUP.name, name, page=100)
+        keys = chain(self._state.groups, logged)
+        is_name_of_gang = any(name in key and self._sees(f"{POD_GROUP.name}/{key}") for key in keys)
+        return name if is_name_of_gang else name.lower()
+
+    def _find_stored_object(self, kind: Kind, namespace: str, name: str, *, only: bool) -> ResolvedName:
+        from ganger.history.lookup.find import find_of_stored_kind, gangs_of_workload
+
+        match = find_of_stored_kind(self._cluster, self._state, kind, namespace, name, only=only)
+        notes: tuple[str, ...] = ()
+        if match.key != kind.key_of(namespace, name):
+            notes = (f"{name} is {kind.singular}/{match.key}",)
+        stands_for_gangs = match.kind is WORKLOAD and self._purpose is Purpose.WHY
+        if stands_for_gangs and (gangs := gangs_of_workload(self._cluster, self._state, match.key)):
+            note = f"workload/{match.key} has podgroup/{gangs[0]}{_and_others(gangs, 'gang')}"
+            return ResolvedName(f"{POD_GROUP.name}/{gangs[0]}", notes=(*notes, note))
+        return ResolvedName(match.subject, notes=notes)
+
+    def _find_job(self, kind_word: str | None, namespace: str, name: str, *, only: bool) -> ResolvedName:
+        """Find a job, or else what is left of it. Without a kind, also find a gang, a Pod or a node."""
+        from ganger.advising.unread_kinds import doubting_not_found
+        from ganger.history.lookup.named_jobs import JobFinder
+
+        finder = JobFinder(self._cluster, self._state, namespace, only=only)
+        with doubting_not_found(self._state, namespace if only else ""):
+            match = (
+                finder.find_of_any_kind(name) if kind_word is None else finder.find_of_kind(kind_word, name)
+            )
+        if not isinstance(match, Ref):
+            return self._resolve_matches(kind_word, name, match)
+        if self._purpose is Purpose.OBJECT:
+            return replace(self._first_match(name, finder.gangs_and_pods_of(match)), job=match.subject)
+        if kind_word is not None and match.key == f"{namespace}/{name}":
+            return ResolvedName(match.subject, match.subject)
+        return _job_with_note(name, match)
+
+    def _resolve_matches(
+        self, kind_word: str | None, name: str, matches: "Sequence[FoundObject]"
+    ) -> ResolvedName:
+        """Return the first match. A history is that of its whole job, if that job was named."""
+        if self._purpose is Purpose.HISTORY and matches[0].asked:
+            from ganger.history.job_subjects import find_owning_job
+
+            member = Ref.parse(matches[0].subject)
+            if (job := find_owning_job(self._cluster, member, kind_word, name)) != member:
+                return _job_with_note(name, job)
+        return self._first_match(name, matches)
+
+    def _first_match(self, name: str, matches: "Sequence[FoundObject]") -> ResolvedName:
+        first = matches[0]
+        subject_and_verb = f"{first.asked} has made" if first.asked else f"{name} is"
+        notes = [f"{subject_and_verb} {first.kind.singular}/{first.key}{_and_others(matches, 'object')}"]
+        is_pod_of_job = first.kind is POD and not first.key.endswith(f"/{name}")
+        if is_pod_of_job and (eviction := self._describe_last_eviction(name, first.key)):
+            notes.append(f"of its deleted Pods, {eviction}")
+        return ResolvedName(first.subject, notes=tuple(notes))
+
+    def _describe_last_eviction(self, job_name: str, pod: str) -> str:
+        """Describe the last recorded eviction in the Pod's job; empty for none, or a job of another name."""
+        if not self._cluster.is_observed or pod not in self._state.pods:
+            return ""
+        from ganger.domain.describing.stop_words import describe_last_eviction
+        from ganger.domain.workloads.jobs.owners import owning_job_of
+        from ganger.history.stops import stops_of_job
+
+        job = owning_job_of(self._cluster.manifest_at(self._state.pods[pod].manifest)["metadata"])
+        if job is None or Ref.parse(job).name != job_name:
+            return ""
+        stops = stops_of_job(self._cluster, self._state, Ref.parse(job))
+        return Audience(sees=self._sees).render(describe_last_eviction(stops, names_pods=True))
 
 
-def _print_last_preemption(cluster: "Cluster", state: "State", name: str, pod: str) -> None:
-    from ganger.domain.describing.stop_words import describe_last_eviction
-    from ganger.domain.workloads.jobs.owners import owning_job_of
-    from ganger.history.stops import stops_of_job
-
-    job = (
-        owning_job_of(cluster.manifest_at(state.pods[pod].manifest)["metadata"])
-        if pod in state.pods
-        else None
-    )
-    if job is None or Ref.parse(job).name != name:
-        return
-    if lost := describe_last_eviction(stops_of_job(cluster, state, Ref.parse(job)), names_pods=True):
-        print_note(f"of its deleted Pods, {Audience().render(lost)}")
+def _job_with_note(name: str, job: Ref) -> ResolvedName:
+    return ResolvedName(job.subject, job.subject, (f"{name} is {job.kind.lower()}/{job.key}",))
 
 
-def find_object_or_its_gang(
-    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
-) -> tuple[Kind, str]:
-    """Like `find_object`, but resolve a Kubernetes 1.35 Workload to its first gang, waiting ones first."""
-    from ganger.history.lookup.find import gangs_of_workload
+def _and_others(matches: Sequence[object], noun: str) -> str:
+    return f", and {count_noun(len(matches) - 1, f'other {noun}')}" if len(matches) > 1 else ""
 
-    kind, key = find_object(cluster, words, namespace, position, only=only)
-    if kind is not WORKLOAD:
-        return kind, key
-    gangs = gangs_of_workload(cluster, cluster.state if position is None else cluster.state_at(position), key)
-    if not gangs:
-        return kind, key
-    more = f", and {count_noun(len(gangs) - 1, 'other gang')}" if len(gangs) > 1 else ""
-    print_note(f"workload/{key} has podgroup/{gangs[0]}{more}")
-    return POD_GROUP, gangs[0]
+
+def is_well_known_kind(word: str) -> bool:
+    """Return True if `word` is a kind in every cluster, unlike that of a custom job."""
+    from ganger.history.lookup.made_by import is_workload_kind
+    from ganger.history.lookup.recorded_kinds import find_recorded_kind
+
+    return bool(find_stored_kind(word) or is_workload_kind(word) or find_recorded_kind(word))
 
 
 def require_objects_exist(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
@@ -165,7 +258,7 @@ def require_objects_exist(cluster: "Cluster", targets: Iterable[NamedObject]) ->
     return found
 
 
-def _find_non_job_kind(name: str) -> Kind | None:
+def find_stored_kind(name: str) -> Kind | None:
     """Return the Kind for a name such as `pod` or `podgroup.scheduling.volcano.sh`; None for job kinds."""
     if "." not in name:
         return find_kind(name)

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from msgspec import structs
 
 from ganger.domain.admission.documents import Document
-from ganger.domain.errors import Refused
+from ganger.domain.errors import NotFound, Refused
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import KINDS, find_kind
@@ -19,11 +19,11 @@ from ganger.domain.workloads.kubectl_apply import find_crd, validate_kinds_insta
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
 from ganger.questions.errors import CannotDo
 from ganger.questions.manifest_files import Manifests, PastedText, add_location_to_errors, read_manifests
-from ganger.questions.named_objects import require_objects_exist
+from ganger.questions.named_objects import ResolvedName, is_well_known_kind, require_objects_exist
 from ganger.questions.settings import ObservedCluster, Settings
-from ganger.questions.targets import NamedObject
+from ganger.questions.targets import NamedObject, NameQuery
 from ganger.whatif.apply_manifests import apply_to_fork
-from ganger.whatif.deleted_jobs import delete_from_fork
+from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
 from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
@@ -77,6 +77,10 @@ class RequestedChanges:
         )
         pods = PodDryRun(sender.send_pod, [each.ref for each in answers])
         return replace(self, apply=manifests, dry_run=dry_run, pod_dry_run=pods)
+
+    def with_resolved_deletions(self, resolve: Callable[[NameQuery], ResolvedName]) -> "RequestedChanges":
+        """Return a copy in which each NAMESPACE/NAME to delete has its kind. Raises NotFound."""
+        return replace(self, delete=[_resolve_deletion(each, resolve) for each in self.delete])
 
     @property
     def manifests(self) -> list[dict[str, Any]]:
@@ -179,3 +183,18 @@ def parse_node_changes(
     changes = NodeChanges(list(map(NodeCopies, numbers, like)), cordon, drain)
     changes.validate_new_node_count()
     return changes
+
+
+def _resolve_deletion(typed: NamedObject, resolve: Callable[[NameQuery], ResolvedName]) -> NamedObject:
+    """Return the job that is meant if the kind of `typed` is a namespace. A part of a name is not enough."""
+    word = typed.kind.name
+    if is_well_known_kind(word):
+        return typed
+    meant = resolve(NameQuery((word, typed.name), typed.namespace, only=True)).ref
+    if meant.namespace != word:
+        return typed
+    if meant.name != typed.name:
+        raise NotFound(
+            f"{word}/{typed.name} not found: to delete {meant.key}, give its whole name", name=typed.name
+        )
+    return NamedObject(parse_kind_to_delete(meant.kind), meant.namespace, meant.name)

@@ -1,12 +1,18 @@
 """Parses the words of a command line that name objects."""
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.domain.kube.kinds import Kind, find_kind, kind_named
 from ganger.questions.errors import WrongUse
 from ganger.questions.settings import ObservedCluster
+
+NAME_FORMS: Final = "NAME, KIND/NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME"
+
+_PRINTED_KIND: Final = re.compile(r"^(\w+) (?=\S+$)")
+"""The kind in one argument such as `PodGroup ml/train`."""
 
 
 class NamedObject(NamedTuple):
@@ -46,12 +52,16 @@ class NameParts(NamedTuple):
 
 
 def split_name(words: tuple[str, ...]) -> NameParts:
-    """Parse `NAME`, `KIND/NAME` or `KIND/NAMESPACE/NAME`. A space may replace the slash after the kind."""
+    """Parse one of the `NAME_FORMS`. A space may replace the slash after the kind.
+
+    The first of two words is returned as the kind. Only the cluster shows whether it is a namespace.
+    """
+    words = tuple(" ".join(words).split())
     parts = "/".join(words).split("/")
     if len(parts) == 1 and parts[0] and find_kind(parts[0]) is None:
         return NameParts(None, None, parts[0])
     if len(words) > 2 or len(parts) not in (2, 3) or not all(parts):
-        raise WrongUse("give one object: KIND/NAME, KIND/NAMESPACE/NAME or a name")
+        raise WrongUse(f"give one object: {NAME_FORMS}")
     return NameParts(parts[0], parts[1] if len(parts) == 3 else None, parts[-1])
 
 
@@ -59,15 +69,6 @@ def is_single_name(words: tuple[str, ...]) -> bool:
     if "/" in words[0]:
         return len(words) == 1
     return "," not in words[0] and len(words) == 1 + (len(words) == 2 or find_kind(words[0]) is not None)
-
-
-def parse_target(words: tuple[str, ...], namespace: str) -> NamedObject:
-    """Parse exactly one `KIND NAME` or `KIND/NAME`. Raises NotFound for an unknown kind."""
-    targets = parse_named_targets(words, namespace)
-    if len(targets) != 1:
-        raise WrongUse("give one object: KIND NAME or KIND/NAME")
-    (target,) = targets
-    return target
 
 
 def parse_named_targets(
@@ -90,6 +91,7 @@ def parse_targets(
     """
     if not words:
         raise WrongUse("give objects as KIND NAME or KIND/NAME")
+    words = tuple(_PRINTED_KIND.sub(r"\1/", word) for word in words)
     if "/" not in words[0]:
         kinds = [find(name) for name in words[0].split(",")]
         return [
@@ -117,25 +119,27 @@ def scope_cluster_read_to_target(
     words: tuple[str, ...], observed: ObservedCluster
 ) -> tuple[tuple[str, ...], ObservedCluster]:
     """Return the typed name with its kind in full, and read settings that cover its kind and namespace."""
-    words = _expand_short_kind(words, observed)
-    name = split_name(words)
-    if name.namespace and not observed.files:  # it may be the only namespace that the user can read
-        observed = replace(observed, namespace=name.namespace)
-    return words, replace(observed, kind=name.kind or "")
+    kind, namespace, name = split_name(words)
+    if observed.files:
+        return words, replace(observed, kind=kind or "")
+    full_kind = kind and _find_served_kind(kind, observed)
+    if full_kind:
+        words = ("/".join(filter(None, (full_kind, namespace, name))),)
+    elif namespace is None:
+        namespace = kind
+    # It may be the only namespace that the user can read.
+    return words, replace(observed, kind=full_kind or "", namespace=namespace or observed.namespace)
 
 
-def _expand_short_kind(words: tuple[str, ...], observed: ObservedCluster) -> tuple[str, ...]:
-    """Replace an unknown short name of a kind by the full name that a running cluster reports."""
-    kind = split_name(words).kind
-    if kind is None or observed.files:
-        return words
+def _find_served_kind(word: str, observed: ObservedCluster) -> str | None:
+    """Return the kind that `word` means in a running cluster, in full for an unknown short name; or None."""
     from ganger.sources.api_server.opening import (
         expand_kind_name,
         needs_kind_discovery,
         resolve_cluster_access,
     )
 
-    if not needs_kind_discovery(kind):
-        return words
+    if not needs_kind_discovery(word):
+        return word
     access = resolve_cluster_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
-    return (expand_kind_name(access, kind) + words[0].removeprefix(kind), *words[1:])
+    return expand_kind_name(access, word)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ganger.domain.errors import GangerError
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Outlook
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shortage import Unit
@@ -62,6 +63,8 @@ class Answer:
     """A waiting Pod of the job, or else the job. None if the job needs another system, such as Kueue."""
     is_refused: bool = field(default=False, compare=False)
     """Whether ganger's scheduler refuses the job."""
+    is_over: bool = field(default=False, compare=False)
+    """Whether the job's wait is over, since the job has started or is deleted."""
 
     def __str__(self) -> str:
         shortage = self.resource and self._describe_shortage()
@@ -95,7 +98,9 @@ def answer_of(case: Case) -> Answer:
         raise
     except Exception as error:  # noqa: BLE001 - the crash is what is reproduced
         return _answer_of_crash(error)
-    answer = Answer(outlook=explanation.outlook or "", wording=(explanation.job,))
+    is_deleted = any(each.code == Code.CONTROLLER_DELETED for each in explanation.findings)
+    is_over = bool(explanation.started) or is_deleted
+    answer = Answer(outlook=explanation.outlook or "", wording=(explanation.job,), is_over=is_over)
     if not explanation.findings:
         return answer
     main = explanation.findings[0]

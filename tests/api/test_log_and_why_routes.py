@@ -175,7 +175,7 @@ def test_why_answers_for_a_past_position_and_adds_detail_per_level(rejected: Api
     assert rejected.get(f"{GANG}/why?at=3")["verdict"] == "Gated"
     brief = rejected.get(f"{GANG}/why?level=0")
     assert brief == {name: rejected.get(f"{GANG}/why")[name] for name in brief}
-    assert list(brief) == "object at verdict summary note job started outlook findings".split()
+    assert list(brief) == "headline object at verdict summary note job started outlook findings".split()
     usual, alike, full = (rejected.get(f"{GANG}/why?level={level}") for level in (1, 2, 3))
     assert usual["looks"] == []
     ((second,), (third,)) = alike["looks"], full["looks"]

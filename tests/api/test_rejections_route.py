@@ -54,7 +54,7 @@ def test_page_has_readable_items_and_leads_to_the_next_page(api):
         ("by=node", 400, 'by: Invalid value: "node": must be one of reason, namespace, gang'),
         ("since=1h&until=2h", 400, 'since: Invalid value: "1h": must be at or before until, which is 2h'),
         ("since=2&until=1", 400, "must be at or before until"),
-        ("object=ours", 400, "must be of the form KIND/NAMESPACE/NAME"),
+        ("object=a/b/c/d", 400, "must be NAME, KIND/NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME"),
         ("object=node/n1", 400, "must be a Pod, a PodGroup, a CompositePodGroup or a job"),
         ("object=pod/missing", 404, '"missing" not found'),
         ("after=999", 410, "is in the future"),

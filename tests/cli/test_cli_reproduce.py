@@ -13,6 +13,7 @@ from ganger.domain.findings.shortage import Unit
 from ganger.questions.notes import ProgressBar
 from ganger.reproduce.answers import Answer
 from support.commands.cli_world import Ganger
+from support.objects.build import group, node, pod
 from support.paths import REPO
 from support.running.observed import recorded
 
@@ -89,6 +90,37 @@ def test_a_cause_that_only_the_log_has_gets_an_export_that_has_it(ganger, source
     assert (result.code, result.out) == (2, "")
     assert ganger(*suggested_words(result)).code == 0
     assert cause_of(ganger, "why", "notebook-amara", "-f", "incident.jsonl.zst")[1] == "scheduling.inLine"
+
+
+@pytest.mark.slow
+def test_a_gang_that_no_longer_waits_is_taken_at_its_last_rejection(ganger):
+    def apply_and_run(*manifests):
+        Path("objects.yaml").write_text(yaml.safe_dump_all(manifests))
+        assert ganger("apply", "-f", "objects.yaml").code == 0
+        assert ganger("run", "--until-settled", "--virtual-time").code == 0
+
+    gang = [group("bert", 3), *(pod(f"bert-{number}", gpu=8, group="bert") for number in range(3))]
+    apply_and_run(node("n1", gpu=8), *gang)
+    apply_and_run(node("n2", gpu=8))
+    apply_and_run(node("n3", gpu=8))
+    with open_cluster("ganger.db") as cluster:
+        _, last = cluster.rejections("bert").items
+        reproduction = cluster.reproduce("bert")
+        assert reproduction.dump == cluster.reproduce("bert", at=last.position).dump
+    assert (
+        f"no longer waits, so ganger took its last rejection, at position {last.position} "
+        in reproduction.notes[0]
+    )
+    result = ganger("reproduce", "default/bert", "-o", "json")
+    assert json.loads(result.out) == reproduction.dump
+    assert reproduction.notes[0] in result.err
+    assert "does not wait" in ganger("reproduce", "bert", "--at", "0s").err
+
+    ganger("delete", "pg/bert", "pod/bert-0", "pod/bert-1", "pod/bert-2")
+    ganger("run", "--until-settled", "--virtual-time")
+    assert "was deleted, so ganger took its last rejection" in ganger("reproduce", "bert").err
+    apply_and_run(*gang)
+    assert ganger("reproduce", "bert").code == 2, "the rejection is that of an earlier gang"
 
 
 def test_a_job_that_runs_has_nothing_to_reproduce(ganger):

@@ -7,8 +7,9 @@ import pytest
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.questions.named_objects import find_object
+from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.notes import collect_notes
+from ganger.questions.targets import NameQuery
 from ganger.store.engine import Store
 from ganger.why.question import why
 from support.objects.build import Manifest, group, node, pod
@@ -120,7 +121,8 @@ def test_preemption_or_eviction_is_still_reported_after_pod_is_replaced(
     record.write([{"type": "DELETED", "object": pods[name]} for name in ("etl-a", "etl2-a")])
 
     with collect_notes() as notes:
-        assert find_object(record.cluster, ("job/default/etl",), "default", None) == (POD, "default/etl-b")
+        target = NameQuery(("job/default/etl",), "default", only=False)
+        assert resolve_name(record.cluster, target, Purpose.OBJECT).subject == "Pod/default/etl-b"
     assert f"of its deleted Pods, etl-a was {verb} at " in notes[-1]
     assert f"it was {verb} at " in why(record.cluster, POD, "default/etl-a").note
 

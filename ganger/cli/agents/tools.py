@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from pydantic import Field
 
 from ganger.cli.agents import results
+from ganger.cli.agents.name_hints import format_closest_names, suggesting_waiting_jobs, waiting_jobs_hint
 from ganger.cli.agents.source import ServedSource, ToolCallContext
 from ganger.cli.agents.views import (
     changes_result_fields,
@@ -26,7 +27,6 @@ from ganger.cli.agents.views import (
 )
 from ganger.cli.console import staleness_notes
 from ganger.cli.source.backends import Questions
-from ganger.cli.source.job_names import format_closest_names, resolve_job_name, waiting_jobs_hint
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
@@ -178,10 +178,8 @@ class Tools:
 
         It checks all stages: controller, queue, creation of Pods, scheduling, binding and startup.
         """
-        with (
-            self._source.open_for_tool_call() as call,
-            resolve_job_name(call.questions, self._build_name_query(name, namespace), at) as target,
-        ):
+        target = self._build_name_query(name, namespace)
+        with self._source.open_for_tool_call() as call, suggesting_waiting_jobs(call.questions, target, at):
             told, _ = call.questions.why(target, at=at, level=1, deadline=None)
         return _build_tool_result(call, results.WhyAnswer, why_result_fields(told), max_kb)
 
@@ -227,9 +225,10 @@ class Tools:
         max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.HistoryAnswer]:
         """What happened to a job or an object, also a deleted one, with the cause of each rejection."""
+        target = self._build_name_query(name, namespace)
         with (
             self._source.open_for_tool_call() as call,
-            resolve_job_name(call.questions, self._build_name_query(name, namespace), until) as target,
+            suggesting_waiting_jobs(call.questions, target, until),
         ):
             period, limit = PeriodQuery(since, until), max_kb * _ITEMS_PER_KB
             page = call.questions.story(target, period, newest_first=True, limit=limit, before=before)
@@ -328,8 +327,8 @@ class Tools:
                 else None
             )
             if name and not _is_name_in_manifests(target, pasted or ()):
-                with resolve_job_name(call.questions, target, at) as found_as:
-                    about, _ = call.questions.why(found_as, at=at, level=0, deadline=0)
+                with suggesting_waiting_jobs(call.questions, target, at):
+                    about, _ = call.questions.why(target, at=at, level=0, deadline=0)
             home = (about and about.object.namespace) or target.namespace
             changes = RequestedChanges(
                 namespace=home,
@@ -412,19 +411,20 @@ def _filter_jobs_by_name(
 ) -> list[UnstartedJob]:
     """Return the jobs whose `kind/name` contains the query, or else the job that the query resolves to.
 
-    Raises the errors of `resolve_job_name`.
+    Raises CannotDo for an unknown name.
     """
     text = "/".join(target.words).lower()
     if found := [each for each in jobs if text in f"{each.job.kind}/{each.job.name}".lower()]:
         return found
-    with resolve_job_name(questions, target, at) as named:
-        told, _ = questions.why(named, at=at, level=0, deadline=0)
+    with suggesting_waiting_jobs(questions, target, at):
+        told, _ = questions.why(target, at=at, level=0, deadline=0)
     return [each for each in jobs if each.job == told.job or each.object == told.object]
 
 
 def _is_wanted_job(name: str, namespace: str, subject: str) -> bool:
     job = Ref.parse(subject)
-    has_name = any(name.lower() in each.lower() for each in (subject, f"{job.kind}/{job.name}"))
+    text = "/".join(name.lower().split())
+    has_name = any(text in each.lower() for each in (subject, f"{job.kind}/{job.name}"))
     return has_name and namespace in ("", job.namespace)
 
 

@@ -14,6 +14,7 @@ from ganger.cli.source.objects import ApiObject
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.state.labelled_manifests import gang_declared_by, gang_shown_by
 from ganger.questions.settings import Settings
+from ganger.questions.targets import NamedObject, NameQuery, is_single_name, parse_named_targets
 from ganger.tables.status_words import pod_group_name
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 
@@ -21,7 +22,7 @@ MAX_HISTORY_ENTRIES = 10
 
 
 @click.command()
-@click.argument("words", metavar="KIND NAME", nargs=-1, required=True, type=options.KindParam())
+@click.argument("words", metavar="[KIND/]NAME...", nargs=-1, required=True, type=options.KindParam())
 @options.namespace_option
 @options.at_option
 @options.server_option
@@ -34,7 +35,7 @@ def command(
     from ganger.cli.text.describe import RelatedItems, kubectl_describe_lines
 
     with open_object_backend(settings, server=server, at=at) as objects:
-        for number, (kind, place, name) in enumerate(objects.resolve_names(words, namespace)):
+        for number, (kind, place, name) in enumerate(_find_named_objects(objects, words, namespace)):
             shown = objects.get_object(kind, place, name)
             entries = deque(objects.history(kind, place, name), maxlen=MAX_HISTORY_ENTRIES)
             related = RelatedItems(
@@ -49,6 +50,17 @@ def command(
                     for line in replace_unsafe_characters("\n".join(lines)).split("\n")
                 )
             )
+
+
+def _find_named_objects(objects: Objects, words: tuple[str, ...], namespace: str) -> list[NamedObject]:
+    if is_single_name(words):
+        names = [words]
+    elif all("/" in word for word in words):
+        names = [(word,) for word in words]
+    else:
+        return parse_named_targets(words, namespace)
+    only = options.is_option_given("namespace")
+    return [objects.resolve_name(NameQuery(name, namespace, only)).stored_object for name in names]
 
 
 def _pods_of_group_or_node(objects: Objects, kind: Kind, shown: ApiObject) -> Sequence[ApiObject]:

@@ -13,6 +13,7 @@ from ganger.domain.kube.wording import count_noun
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
+from ganger.questions.targets import NameQuery
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ def command(
     `ganger apply`. Exit code 1: there is a disagreement.
     """
     from ganger.cli.source.backends import open_for_reading
-    from ganger.questions.named_objects import find_object
+    from ganger.questions.named_objects import Purpose, resolve_name
     from ganger.why.disagreements.listing import find_disagreements
 
     with open_for_reading(settings) as cluster:
@@ -61,10 +62,8 @@ def command(
         )
         entity = None
         if words:
-            kind, key = find_object(
-                cluster, words, namespace, None, only=options.is_option_given("namespace")
-            )
-            entity = f"{kind.name}/{key}"
+            target = NameQuery(words, namespace, options.is_option_given("namespace"))
+            entity = resolve_name(cluster, target, Purpose.OBJECT).subject
         listing = find_disagreements(cluster, since=first, until=last, entity=entity, limit=limit)
     if output == "json":
         print_json(listing)

@@ -7,15 +7,17 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import align_columns, current_screen, escape_to_one_line, wants_colour
+from ganger.cli.errors import FromServer
 from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
+from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import Kind, kind_or_event_named
-from ganger.questions.notes import print_note
+from ganger.questions.notes import collect_notes, print_note
 from ganger.questions.settings import Settings
-from ganger.questions.targets import NamedObject, parse_targets
+from ganger.questions.targets import NamedObject, NameQuery, is_single_name, parse_targets, split_name
 from ganger.tables.printer_columns import Header
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]
@@ -53,14 +55,14 @@ def command(
     """Print objects as a table, JSON or YAML.
 
     KIND is a kind in singular or plural, or its short name: pods, po, podgroup, pg, node, no. Several kinds
-    are joined by commas. KIND/NAME works, too. `get events` prints the Kubernetes Events of the last hour;
-    for older Events, give a name or use `describe`.
+    are joined by commas. KIND/NAME and NAMESPACE/NAME work, too. `get events` prints the Kubernetes Events of
+    the last hour; for older Events, give a name or use `describe`.
     """
-    targets = parse_targets(words, namespace, kind_or_event_named)
-    if any(target.name for target in targets) and (all_namespaces or selector):
-        raise click.UsageError("give either names or -A and -l, not both")
     place = None if all_namespaces else namespace
     with open_object_backend(settings, server=server, at=at) as objects:
+        targets = _find_targets(objects, words, namespace)
+        if any(target.name for target in targets) and (all_namespaces or selector):
+            raise click.UsageError("give either names or -A and -l, not both")
         if output in (None, "wide"):
             tables = _build_tables(objects, targets, place, selector)
             _print_tables(tables, wide=output == "wide", namespaces=all_namespaces)
@@ -81,6 +83,38 @@ def command(
             nothing = output == "name" and not selected
         if nothing:
             _print_no_resources_found(objects, targets, place, selector)
+
+
+def _find_targets(objects: Objects, words: tuple[str, ...], namespace: str) -> list[NamedObject]:
+    """Parse the words as kubectl does. If they begin with no such kind, take them as printed names."""
+    try:
+        return parse_targets(words, namespace, kind_or_event_named)
+    except NotFound:
+        only = options.is_option_given("namespace")
+        if any("/" in word for word in words):
+            names = [words] if is_single_name(words) else [(word,) for word in words]
+            return [objects.resolve_name(NameQuery(name, namespace, only)).stored_object for name in names]
+        if is_single_name(words) and (
+            named := _find_by_whole_name(objects, NameQuery(words, namespace, only))
+        ):
+            return [named]
+        raise
+
+
+def _find_by_whole_name(objects: Objects, target: NameQuery) -> NamedObject | None:
+    """Return the object with exactly this name. Any other word is more likely a kind that ganger lacks."""
+    try:
+        with collect_notes() as notes:
+            resolved = objects.resolve_name(target)
+    except (NotFound, FromServer) as error:
+        if error.reason != NotFound.reason:
+            raise
+        return None
+    if resolved.named.name != split_name(target.words).name:
+        return None
+    for note in notes:
+        print_note(note)
+    return resolved.stored_object
 
 
 def _select_objects(

@@ -55,7 +55,10 @@ def command(
     The result is a List in YAML, which `why -f` reads. It gives the same outlook, cause and shortage, or the
     same crash. It keeps an example of each obstacle, and what `why` names under "Changed". For Pods and
     native groups, `apply -f` takes the List, and `run` gives the rejection. Like a dump, it has no Secret,
-    `env` or command line. Exit code 2: the job has started, or objects cannot hold its cause.
+    `env` or command line.
+
+    Without --at, a job that has since started or was deleted is taken at its last rejection. Exit code 2: the
+    job does not wait and has no rejection, or objects cannot hold its cause.
     """
     from ganger.questions.local_questions import LocalQuestions
     from ganger.reproduce.reproduce import NotReproducible

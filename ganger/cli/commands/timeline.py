@@ -13,8 +13,9 @@ from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.namespace_hints import explaining_unknown_namespace
 from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline
 from ganger.questions.moments import parse_moment_option
+from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.settings import ObservedCluster, Settings
-from ganger.questions.targets import parse_target
+from ganger.questions.targets import NameQuery
 
 
 @click.command()
@@ -99,30 +100,27 @@ def _read_timeline(
     gpus: bool,
     server: str | None,
 ) -> Timeline:
+    target = NameQuery(words, namespace, options.is_option_given("namespace"))
     if server is not None:
         from ganger.cli.source.client import Client
+        from ganger.cli.source.remote_names import resolve_name_on_server
 
-        about = None
-        if words:
-            target = parse_target(words, namespace)
-            about = f"{target.kind.name}/{target.key}"
         client = Client(server, settings.cluster)
         with explaining_unknown_namespace(client):
+            about = None
+            if words:
+                about = resolve_name_on_server(client, target, Purpose.OBJECT, until).named.subject
             return client.timeline(since, until, points=points, about=about, gpus=gpus)
     from ganger.cli.source.backends import open_for_reading
-    from ganger.history.timeline import build_timeline
-    from ganger.questions.named_objects import find_object, job_without_gang
+    from ganger.questions.named_timeline import build_timeline_of
     from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 
     with open_for_reading(settings) as cluster:
         first = parse_moment_option(cluster, since, "--since/--from", may_precede=True)
         last = parse_moment_option(cluster, until, "--until/--to")
-        only = options.is_option_given("namespace")
-        found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
-        job = job_without_gang(cluster, words, found, last and last.position) if found else None
-        return add_gpu_counts_to_timeline(
-            cluster, build_timeline(cluster, first, last, points=points, about=found, job=job), is_asked=gpus
-        )
+        named = resolve_name(cluster, target, Purpose.OBJECT, last and last.position) if words else None
+        timeline = build_timeline_of(cluster, named, first, last, points=points)
+        return add_gpu_counts_to_timeline(cluster, timeline, is_asked=gpus)
 
 
 def _stdout_can_encode(text: str) -> bool:

@@ -15,7 +15,7 @@ from ganger.cli.source.flags import DurationParam
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
-from ganger.questions.targets import NameQuery, scope_cluster_read_to_target, split_name
+from ganger.questions.targets import NameQuery, scope_cluster_read_to_target
 from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
 
 if TYPE_CHECKING:
@@ -90,9 +90,9 @@ def command(
 ) -> int:
     """Explain why a job has not started, or why a Pod or a group is not scheduled.
 
-    KIND can be any kind of job: job/llama, pytorchjob/llama, deployment/web. Without a kind, a unique part of
-    a name is enough. Exit code 0: the job has started, or the Pod or group is scheduled with its minimum; 1:
-    it is not, the group's Pods have failed, or ganger cannot tell; 2: the name is unknown.
+    KIND can be any kind of job: job/llama, pytorchjob/llama, deployment/web. NAMESPACE/NAME or a unique part
+    of a name is enough. Exit code 0: the job has started, or the Pod or group is scheduled with its minimum;
+    1: it is not, the group's Pods have failed, or ganger cannot tell; 2: the name is unknown.
 
     Without a name, it lists the jobs that have not started, grouped by cause, and searches for no remedies.
     Exit code 1: there is such a job, or no Pod was read.
@@ -122,8 +122,6 @@ def command(
         words, observed = scope_cluster_read_to_target(words, settings.observed)
         settings = replace(settings, observed=observed)
     target = NameQuery(words, namespace, options.is_option_given("namespace"))
-    if server is not None and split_name(words).kind is None:
-        target = _complete_job_name_on_server(target, settings, server, at)
     if wait is not None:
         from ganger.cli.waiting import WhyPoller, wait_for_start
 
@@ -160,19 +158,6 @@ def _print_overview(settings: Settings, jobs: "UnstartedJobs", output: str | Non
         print_json_or_yaml(jobs, output)
     else:
         print_text(render_unstarted_jobs(jobs, current_screen()))
-
-
-def _complete_job_name_on_server(
-    target: NameQuery, settings: Settings, server: str, at: str | None
-) -> NameQuery:
-    """Complete a bare name from the server's unstarted jobs, since a server needs kind and namespace."""
-    from ganger.cli.source.job_names import resolve_job_name
-
-    with (
-        open_question_backend(settings, server) as questions,
-        resolve_job_name(questions, target, at) as found,
-    ):
-        return found
 
 
 def _validate_wait_option(settings: Settings, server: str | None, *, has_name: bool, at: str | None) -> None:

@@ -30,9 +30,11 @@ from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.history.timeline import Timeline
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import resolve_local_time_by_clock
+from ganger.questions.named_objects import Purpose, ResolvedName
 from ganger.questions.notes import warn
 from ganger.questions.open_cluster import check_cluster_name
 from ganger.questions.settings import DEFAULT_CLUSTER
+from ganger.questions.targets import NameQuery
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
@@ -40,6 +42,7 @@ from ganger.sources.http_client.urls import is_loopback_host, parse_url
 from ganger.store.chain import StoredEvent
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.headline import with_headline
 from ganger.why.operations.items import Changes
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.story.items import StoryItem, StoryPage
@@ -174,6 +177,12 @@ class Client:
         except NoAnswer as error:
             raise CannotDo(f"{self.who} {_describe_connection_error(error.cause)}") from error
 
+    def find_name(self, target: NameQuery, purpose: Purpose, *, at: str | None) -> ResolvedName:
+        """Fetch what a name means, now or as of `at`. Raises FromServer."""
+        place = "namespace" if target.only else "prefer"
+        query = {"object": " ".join(target.words), place: target.namespace, "purpose": purpose, "at": at}
+        return self.request("GET", f"{_API_PREFIX}/find", ResolvedName, query)
+
     def why(
         self,
         kind: Kind | str,
@@ -191,7 +200,8 @@ class Client:
         """
         path = f"{_ganger_api_path(kind, namespace, name)}/why"
         seconds = None if deadline is None else f"{deadline:g}"
-        return self.read(path, Explanation, at=at, level=str(level), deadline=seconds)
+        explanation = self.read(path, Explanation, at=at, level=str(level), deadline=seconds)
+        return with_headline(explanation)  # a server of an earlier release sends none
 
     def overview(self, namespace: str | None, *, at: str | None) -> UnstartedJobs:
         """The jobs that have not started, in `namespace` or in all. Raises FromServer."""

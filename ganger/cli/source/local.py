@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.cli.options import is_option_given
 from ganger.cli.source.objects import ApiObject
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found_error
@@ -10,8 +9,8 @@ from ganger.history.history import HistoryEntry, object_history
 from ganger.history.kube_events import as_core_v1_event, events_about_pod, recent_events
 from ganger.history.lookup.find import not_found_with_hint
 from ganger.history.times.moments import Moment
-from ganger.questions.named_objects import find_object
-from ganger.questions.targets import NamedObject, is_single_name, parse_named_targets
+from ganger.questions.named_objects import Purpose, ResolvedName, resolve_name
+from ganger.questions.targets import NameQuery
 from ganger.tables.printer_columns import CellTable, build_table
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import TableFacts, collect_computed_column_values
@@ -39,15 +38,9 @@ class LocalObjectReader:
             raise not_found_with_hint(self._state, kind, kind.key_of(namespace, name))
         return shown
 
-    def resolve_names(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
-        """Resolve command-line names to objects; a single name may be partial. Raises NotFound."""
-        if not is_single_name(words):
-            return parse_named_targets(words, namespace)
-        kind, key = find_object(
-            self._cluster, words, namespace, self._position, only=is_option_given("namespace")
-        )
-        place, _, name = key.rpartition("/")
-        return [NamedObject(kind, place, name)]
+    def resolve_name(self, target: NameQuery) -> ResolvedName:
+        """Return the named object, or the gang or Pod of the named job. Raises NotFound."""
+        return resolve_name(self._cluster, target, Purpose.OBJECT, self._position)
 
     def list_objects(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
         """The objects of a kind, of one namespace or all, sorted by namespace and name."""

@@ -13,7 +13,6 @@ import click
 
 from ganger.cli.errors import FromServer
 from ganger.domain.errors import NotFound
-from ganger.domain.kube.kinds import NAMESPACE, POD, POD_GROUP
 from ganger.domain.kube.wording import HIDDEN, nearest_name
 from ganger.questions.notes import print_note
 from ganger.questions.settings import DEFAULT_NAMESPACE
@@ -84,18 +83,12 @@ def _find_meant_namespace(source: "Cluster | Client", namespace: str, others: Co
 
 
 def _namespaces_of_cluster(cluster: "Cluster", asked: str) -> set[str]:
-    """Return the namespaces that the cluster has now, and `asked` if it had Pods or groups earlier."""
-    from ganger.domain.workloads.jobs.ownership import namespaces_in
-    from ganger.domain.workloads.read_scope import recorded_namespaces
+    """Return the namespaces that the cluster has now, and `asked` if it had that earlier."""
+    from ganger.history.lookup.namespaces import current_namespaces, has_had_namespace
 
-    state = cluster.state
-    known = {DEFAULT_NAMESPACE, *namespaces_in(state), *state.other_objects.get(NAMESPACE.name, ())}
-    known.update(recorded_namespaces(state) or ())
-    for keys in state.other_objects.values():
-        known.update(key.partition("/")[0] for key in keys if "/" in key)
-    for kind in (POD, POD_GROUP):
-        if asked not in known and any(cluster.log.search_object_keys(kind.name, "", page=1, namespace=asked)):
-            known.add(asked)
+    known = current_namespaces(cluster.state)
+    if has_had_namespace(cluster, cluster.state, asked):
+        known.add(asked)
     return known
 
 

@@ -6,6 +6,7 @@ from typing import Any
 from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client, ObjectListResponse, kube_api_path
 from ganger.cli.source.objects import ApiObject, RequestResult
+from ganger.cli.source.remote_names import resolve_name_on_server
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import to_milli, to_whole_units
@@ -13,8 +14,9 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.history.history import HistoryEntry
+from ganger.questions.named_objects import Purpose, ResolvedName
 from ganger.questions.settings import DEFAULT_NAMESPACE
-from ganger.questions.targets import NamedObject, parse_named_targets
+from ganger.questions.targets import NameQuery
 from ganger.tables.printer_columns import CellTable, Header
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import TableFacts, pod_group_row_values, table_needs_cluster_state
@@ -38,9 +40,9 @@ class RemoteObjectReader:
         """The object of this name. Raises FromServer."""
         return self._client.read(kube_api_path(kind, namespace, name), dict, at=self._at)
 
-    def resolve_names(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
-        """Parse command-line names to objects; each must include its kind. Raises NotFound."""
-        return parse_named_targets(words, namespace)
+    def resolve_name(self, target: NameQuery) -> ResolvedName:
+        """Return the named object, or the gang or Pod of the named job. Raises FromServer."""
+        return resolve_name_on_server(self._client, target, Purpose.OBJECT, self._at)
 
     def list_objects(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
         """The objects of a kind, of one namespace or all, sorted by namespace and name."""

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client
-from ganger.domain.kube.kinds import Kind
+from ganger.cli.source.remote_names import resolve_name_on_server
+from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.history.history import HistoryEntry
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.rejections import Paging, RejectionFilter
-from ganger.questions.errors import CannotDo
-from ganger.questions.named_objects import split_name_if_job_kind
-from ganger.questions.targets import NameQuery, PeriodQuery, parse_target, split_name
+from ganger.questions.named_objects import Purpose, ResolvedName
+from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class RemoteQuestions:
-    """Sends queries such as `why` to a server. Names must include a kind. Raises FromServer, CannotDo."""
+    """Sends queries such as `why` to a server. Raises FromServer, CannotDo."""
 
     def __init__(self, url: str, cluster: str) -> None:
         self._client = Client(url, cluster)
@@ -41,10 +41,9 @@ class RemoteQuestions:
     def why(
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> tuple[Explanation, bool]:
-        explanation = self._client.why(
-            *_parse_kind_namespace_name(target), at=at, level=max(level, 1), deadline=deadline
-        )
-        return explanation, split_name_if_job_kind(target.words) is not None and explanation.job is not None
+        asked = resolve_name_on_server(self._client, target, Purpose.WHY, at)
+        explanation = self._client.why(*_path_parts_of(asked), at=at, level=max(level, 1), deadline=deadline)
+        return explanation, asked.job is not None and explanation.job is not None
 
     def waiting_namespaces(self, *, at: str | None) -> list[str]:
         return [each.job.namespace for each in self.overview(None, at=at).items]
@@ -64,7 +63,8 @@ class RemoteQuestions:
         return self._client.changes(query, math.inf if deadline is None else deadline)
 
     def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[HistoryEntry]:
-        return self._client.history(*_parse_history_target(target), **period._asdict())
+        asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, period.until)
+        return self._client.history(*_path_parts_of(asked), **period._asdict())
 
     def story(
         self,
@@ -77,9 +77,8 @@ class RemoteQuestions:
         before: int | None = None,
     ) -> StoryPage:
         query = {**period._asdict(), "type": types, "before": None if before is None else str(before)}
-        return self._client.story(
-            *_parse_history_target(target), query, newest_first=newest_first, limit=limit
-        )
+        asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, period.until)
+        return self._client.story(*_path_parts_of(asked), query, newest_first=newest_first, limit=limit)
 
     def rejections(
         self,
@@ -101,8 +100,7 @@ class RemoteQuestions:
         if target is None:
             query["namespace"] = wanted.namespace
         else:
-            kind, namespace, name = _parse_kind_namespace_name(target)
-            query["object"] = f"{kind if isinstance(kind, str) else kind.name}/{namespace}/{name}"
+            query["object"] = resolve_name_on_server(self._client, target, Purpose.HISTORY, None).subject
         seconds = math.inf if deadline is None else deadline
         if by is None:
             return self._client.rejections(
@@ -111,7 +109,9 @@ class RemoteQuestions:
         return self._client.rejection_counts(query, seconds, by=by, limit=paging.limit)
 
     def whatif(self, asked: "WhatIfOptions") -> WhatIf:
-        changes = asked.changes
+        changes = asked.changes.with_resolved_deletions(
+            lambda target: resolve_name_on_server(self._client, target, Purpose.WHY, asked.at)
+        )
         question: dict[str, object] = {
             "at": asked.at,
             "apply": changes.manifests,
@@ -144,16 +144,7 @@ class RemoteQuestions:
         return mark_uncertain_starts_unknown(result)  # a server of an earlier release has not done so
 
 
-def _parse_history_target(target: NameQuery) -> tuple[Kind | str, str, str]:
-    kind, namespace, name = _parse_kind_namespace_name(target)
-    recorded = find_recorded_kind(kind) if isinstance(kind, str) else None
-    return recorded or kind, namespace, name
-
-
-def _parse_kind_namespace_name(target: NameQuery) -> tuple[Kind | str, str, str]:
-    if (parts := split_name(target.words)).kind is None:
-        raise CannotDo(f"with --server, a name needs its kind, as in job/{parts.name} or pod/{parts.name}")
-    job = split_name_if_job_kind(target.words)
-    if job is None or job.kind is None:
-        return parse_target(target.words, target.namespace)
-    return job.kind, job.namespace or target.namespace, job.name
+def _path_parts_of(resolved: ResolvedName) -> tuple[Kind | str, str, str]:
+    """Return the kind, namespace and name for a URL. The kind of a job is a string."""
+    ref = resolved.ref
+    return find_kind(ref.kind) or find_recorded_kind(ref.kind) or ref.kind, ref.namespace, ref.name

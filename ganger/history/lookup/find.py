@@ -6,14 +6,21 @@ from typing import Final, NamedTuple
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.alpha_groups import V1ALPHA1
-from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found_error
+from ganger.domain.kube.kinds import (
+    COMPOSITE_POD_GROUP,
+    NODE,
+    POD,
+    POD_GROUP,
+    WORKLOAD,
+    Kind,
+    not_found_error,
+)
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.state import State
-from ganger.history.history import object_history
-from ganger.store.log import EventLog
+from ganger.store.log import PAGE, EventLog
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import visible_records_of
+from ganger.worker.object_views import visible_record_of, visible_records_of
 
 MAX_CANDIDATES: Final = 10
 
@@ -31,13 +38,44 @@ class FoundObject(NamedTuple):
         return f"{self.kind.name}/{self.key}"
 
 
-def key_with_namespace_fallback(cluster: Cluster, state: State, kind: Kind, name: str, namespace: str) -> str:
-    """Return an object's key in `namespace`, or, if it never existed there, in the only namespace with it."""
+class AmbiguousName(NotFound):
+    """A name can mean several objects. The message names no namespace that was not searched."""
+
+
+def find_of_stored_kind(
+    cluster: Cluster, state: State, kind: Kind, namespace: str, name: str, *, only: bool
+) -> FoundObject:
+    """Return the object in `namespace`, or, unless `only` is set, in the one namespace that has had it.
+
+    Raises NotFound, which names the namespaces that have such an object.
+    """
     key = kind.key_of(namespace, name)
-    others = namespaces_with_name(state, kind, name)
-    if len(others) != 1 or namespace in others or next(object_history(cluster, kind, key, limit=1), None):
-        return key
-    return kind.key_of(others[0], name)
+    kinds = [kind]
+    if kind in (POD_GROUP, WORKLOAD) and state.observed is not None:
+        kinds += [POD_GROUP, COMPOSITE_POD_GROUP]  # ganger stores another system's gang as its own groups
+    for each in kinds:
+        if _has_ever_existed(cluster, state, each, key):
+            return FoundObject(each, key, "")
+    if kind.namespaced and not only:
+        for each in kinds:
+            homes = namespaces_with_name(state, each, name) or logged_namespaces_of(cluster.log, each, name)
+            if len(homes) == 1:
+                return FoundObject(each, each.key_of(homes[0], name), "")
+            if homes:
+                break
+    raise with_date_of_cut(cluster.log, not_found_with_hint(state, kind, key))
+
+
+def _has_ever_existed(cluster: Cluster, state: State, kind: Kind, key: str) -> bool:
+    if visible_record_of(state, kind.name, key) is not None:
+        return True
+    return any(cluster.log.history(f"{kind.name}/{key}", limit=1))
+
+
+def logged_namespaces_of(log: EventLog, kind: Kind, name: str) -> list[str]:
+    """Return the namespaces that have ever had an object of this kind and name."""
+    keys = (key.partition("/") for key in log.search_object_keys(kind.name, name, page=PAGE))
+    return sorted({namespace for namespace, _, logged_name in keys if logged_name == name})
 
 
 def namespaces_with_name(state: State, kind: Kind, name: str) -> list[str]:
@@ -94,7 +132,7 @@ def ancestor_group_subjects(state: State, match: FoundObject) -> set[str]:
 
 
 def ambiguous_name_error(text: str, found: Sequence[FoundObject]) -> NotFound:
-    return NotFound(f"{text!r} can be {format_object_list(found)}: give one of them", name=text)
+    return AmbiguousName(f"{text!r} can be {format_object_list(found)}: give one of them", name=text)
 
 
 def format_object_list(found: Sequence[FoundObject]) -> str:

@@ -15,6 +15,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.ownership import (
@@ -29,13 +30,14 @@ from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.lookup.deleted import MAX_DELETED
 from ganger.history.lookup.find import (
     MAX_CANDIDATES,
+    AmbiguousName,
     FoundObject,
     format_job_list,
     found_in_namespaces_text,
     with_date_of_cut,
 )
 from ganger.history.lookup.jobs import top_level_job_of
-from ganger.history.lookup.made_by import find_gangs_and_pods_of_job, is_workload_kind
+from ganger.history.lookup.made_by import find_gangs_and_pods_of_job, is_workload_kind, root_groups_or_pods_of
 from ganger.history.lookup.partial_names import find_by_partial_name
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -115,6 +117,14 @@ class JobFinder:
                 raise
             return _require_single_job(text, jobs)
         return matches if is_taken else self._prefer_job_over_matches(matches, text)
+
+    def gangs_and_pods_of(self, job: Ref) -> list[FoundObject]:
+        """Return a job's gangs and single Pods, waiting ones first; deleted ones only if no others exist."""
+        cluster = self._cluster
+        view = view_of(self._state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
+        if roots := root_groups_or_pods_of(self._state, [*view.groups, *view.pods]):
+            return [FoundObject(kind, key, f"{normalize_kind(job.kind)}/{job.name}") for kind, key in roots]
+        return find_gangs_and_pods_of_job(cluster, self._state, job.kind, job.name, job.namespace, only=True)
 
     def _prefer_job_over_matches(self, matches: list[FoundObject], text: str) -> NameMatch:
         """Return `matches`, or a job that fits `text` better: their owner, or one in our namespace."""
@@ -259,4 +269,4 @@ def _word_matches_kind(qualified: str, word: str | None) -> bool:
 def _require_single_job(text: str, jobs: Sequence[Ref]) -> Ref:
     if len(jobs) == 1:
         return jobs[0]
-    raise NotFound(f"{text!r} can be {format_job_list(jobs)}: give one of them", name=text)
+    raise AmbiguousName(f"{text!r} can be {format_job_list(jobs)}: give one of them", name=text)

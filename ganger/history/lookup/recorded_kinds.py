@@ -4,9 +4,9 @@ from functools import cache
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import Kind, find_kind
-from ganger.history.lookup.find import found_in_namespaces_text, with_date_of_cut
-from ganger.store.log import PAGE, EventLog
+from ganger.domain.kube.kinds import Kind, find_kind, not_found_error
+from ganger.history.lookup.find import found_in_namespaces_text, logged_namespaces_of, with_date_of_cut
+from ganger.store.log import EventLog
 
 
 def find_recorded_kind(text: str) -> Kind | None:
@@ -32,17 +32,14 @@ def _kinds_other_than_jobs() -> list[Kind]:
 def find_recorded_object(log: EventLog, kind: Kind, namespace: str, name: str, *, only: bool) -> Ref:
     """Return the object in `namespace`, or, unless `only` is set, in the one namespace that has had it.
 
-    Raises NotFound if only other namespaces have had it, and none of them is chosen.
+    Raises NotFound, which names the namespaces that have had it.
     """
-    if not kind.namespaced:
-        return Ref(kind.name, "", name)
-    in_namespace = Ref(kind.name, namespace, name)
+    in_namespace = Ref(kind.name, namespace if kind.namespaced else "", name)
     if any(log.history(in_namespace.subject, limit=1)):
         return in_namespace
-    keys = (key.partition("/") for key in log.search_object_keys(kind.name, name, page=PAGE))
-    homes = sorted({home for home, _, found in keys if found == name})
+    homes = logged_namespaces_of(log, kind, name)
     if not homes:
-        return in_namespace
+        raise with_date_of_cut(log, not_found_error(kind, name))
     if len(homes) == 1 and not only:
         return Ref(kind.name, homes[0], name)
     message = f'{kind.resource} "{name}" not found; {found_in_namespaces_text(homes)}'

@@ -6,7 +6,16 @@ from typing import Final, Literal, NamedTuple
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, NODE, POD, POD_GROUP, Kind, kind_named
+from ganger.domain.kube.kinds import (
+    COMPOSITE_POD_GROUP,
+    KINDS,
+    NODE,
+    POD,
+    POD_GROUP,
+    Kind,
+    find_kind,
+    kind_named,
+)
 from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
@@ -52,7 +61,7 @@ def search_objects(
     subjects = {each.subject for each in matches}
     outermost = (each for each in matches if not subjects & _enclosing_groups(cluster, state, each))
     listed = list(islice(outermost, limit)) or matches[:limit]  # groups in a ring are members of each other
-    results = [_to_search_result(cluster, state, each) for each in listed]
+    results = [to_search_result(cluster, state, Ref.parse(each.subject), each.asked) for each in listed]
     return [*(SearchResult(job.subject, "exists", "") for job in jobs), *results][:limit]
 
 
@@ -136,9 +145,20 @@ def _enclosing_groups(cluster: Cluster, state: State, match: FoundObject) -> set
     return {f"{POD_GROUP.name}/{added.group}"} if isinstance(added, PodAdded) and added.group else set()
 
 
-def _to_search_result(cluster: Cluster, state: State, match: FoundObject) -> SearchResult:
-    subject = match.subject
-    if match.key in records_of(state, match.kind.name):
-        return SearchResult(subject, "exists", match.asked)
-    was_named = any(cluster.log.history(subject, until=state.position, limit=1))
-    return SearchResult(subject, "deleted or missing" if was_named else "created later", match.asked)
+def to_search_result(cluster: Cluster, state: State, ref: Ref, owner: str = "") -> SearchResult:
+    """Return the hit for a job or an object, with its presence in `state`."""
+    if _exists(cluster, state, ref):
+        return SearchResult(ref.subject, "exists", owner)
+    first = next(cluster.log.history(ref.subject, limit=1), None)
+    is_later = first is not None and first.position > state.position
+    return SearchResult(ref.subject, "created later" if is_later else "deleted or missing", owner)
+
+
+def _exists(cluster: Cluster, state: State, ref: Ref) -> bool:
+    if find_kind(ref.kind) is not None:
+        return ref.key in records_of(state, ref.kind)
+    if any(
+        kind.partition(".")[0] == ref.kind and ref.key in keys for kind, keys in state.read_objects.items()
+    ):
+        return True
+    return ref in ownership_index_for(state, OwnerLookup.for_cluster(cluster), ref.namespace).jobs

@@ -98,8 +98,8 @@ def needs_kind_discovery(word: str) -> bool:
     return bool(word) and find_kind(word) is None and normalize_kind(word) not in _WITH_READERS
 
 
-def expand_kind_name(access: ClusterAccess, kind_word: str) -> str:
-    """Resolve a short name or irregular plural to `kind.group` by API discovery; else return it as is.
+def expand_kind_name(access: ClusterAccess, kind_word: str) -> str | None:
+    """Resolve a short name or irregular plural to `kind.group` by API discovery; None for no kind.
 
     If several kinds match, the server's first wins, as in kubectl. Raises ClusterError.
     """
@@ -109,7 +109,7 @@ def expand_kind_name(access: ClusterAccess, kind_word: str) -> str:
     if any(matches_kind_word(kind_word, kind.group, kind.name) for kind in served):
         return kind_word
     meant = (kind for kind in served if word in (kind.plural, *kind.short))
-    return next((kind.qualified_name.lower() for kind in meant), kind_word)
+    return next((kind.qualified_name.lower() for kind in meant), None)
 
 
 @contextmanager

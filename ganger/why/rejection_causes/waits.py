@@ -25,9 +25,9 @@ from ganger.history.rejections import (
     RejectionFilter,
     filter_rejections,
     is_wanted_cause,
-    parse_period,
     select_rejections,
 )
+from ganger.history.selection import parse_period
 from ganger.store.chain import StoredEvent
 from ganger.why.rejection_causes.examination import ExaminationCache, PastGangs, deletes_gang, ends_wait
 from ganger.why.waiting.overview import CheckTimeLimit

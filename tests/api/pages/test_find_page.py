@@ -59,7 +59,7 @@ def _search_page(api: Api, text: str) -> Page:
         pytest.param("PodGroup default/llama-7b", LLAMA, id="a title"),
         pytest.param("old", f"{IN_DEFAULT}/podgroups/old-run", id="a deleted gang"),
         pytest.param("night", f"{IN_DEFAULT}/podgroups/bert", id="an owner"),
-        pytest.param("job/nightly", f"{IN_DEFAULT}/podgroups/bert", id="an owner with its kind"),
+        pytest.param("job/nightly", f"{IN_DEFAULT}/job/nightly", id="an owner with its kind"),
         pytest.param("42", "/ui/nodes/gpu-42", id="a number in a name"),
         pytest.param("3", "/ui?at=3", id="a position"),
         pytest.param("yesterday 14:30", "/ui?at=2028-03-09T14:30:00Z", id="a time"),
