@@ -19,8 +19,6 @@ from ganger.worker.cycle_worker import Worker
 class MachineCluster(Cluster, ClusterQuestions):
     """A cluster in a store, in virtual time, with the worker that schedules it."""
 
-    clock: VirtualClock
-
     @cached_property
     def worker(self) -> Worker:
         return Worker(self)
@@ -71,6 +69,7 @@ class MachineCluster(Cluster, ClusterQuestions):
 
     def settle(self) -> Self:
         """Let time pass until nothing more would happen. Raises Livelock if the steps do not end."""
+        assert isinstance(self.clock, VirtualClock), "a machine runs in virtual time"
         self.worker.settle(self.clock)
         return self
 

@@ -105,7 +105,7 @@ class MemoryLog(ClusterQuestions):
             self._append_as(SCHEDULER, decision.payloads, decision.cause)
         return self
 
-    def why(
+    def why(  # type: ignore[override]  # it takes each call of the base, by position or by `name=`
         self,
         subject: str | None = None,
         *,

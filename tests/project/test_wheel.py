@@ -225,4 +225,5 @@ def test_every_example_of_the_testing_page_passes(installed: Path, project: Path
     told = _run_python(
         installed, project, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".", "."
     )
-    assert f"{sum(example.count('def test_') for example in EXAMPLES)} passed" in told
+    tests = re.findall(r"def test_|\.TestCase$", "".join(EXAMPLES), re.MULTILINE)
+    assert f"{len(tests)} passed" in told

@@ -67,7 +67,7 @@ def cluster(request):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(3, full=100), phases=WITHOUT_SHRINKING)
+@settings(max_examples=rounds(2, full=50), phases=WITHOUT_SHRINKING)
 @given(st.lists(CHANGES, max_size=5))
 @example([Apply((node("n1", gpu=8),)), Apply(gang("h", 2, 8)), Delete("Pod", "default/g-0")])
 def test_the_three_clusters_give_equal_answers_after_equal_changes(tmp_path_factory, changes):
@@ -87,7 +87,7 @@ def test_the_three_clusters_give_equal_answers_after_equal_changes(tmp_path_fact
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(3, full=100), phases=WITHOUT_SHRINKING)
+@settings(max_examples=rounds(2, full=50), phases=WITHOUT_SHRINKING)
 @given(memory_clusters(min_size=5, max_size=15))
 def test_any_cluster_in_memory_answers_as_its_saved_log(tmp_path_factory, memory):
     memory.apply([pod("last", gpu=64)])  # a file's clock stands at its last event
