@@ -14,6 +14,7 @@ spec:
   schedulingGroup: {podGroupName: train}
   resourceClaims: [{name: gpu, resourceClaimTemplateName: one-gpu}]
   volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]
+  restartPolicy: Never
   containers:
     - name: main
       image: registry.example/train:1
@@ -28,6 +29,7 @@ spec:
   schedulingGroup: {podGroupName: train}
   resourceClaims: [{name: gpu, resourceClaimTemplateName: one-gpu}]
   volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]
+  restartPolicy: Never
   containers:
     - name: main
       image: registry.example/train:1

@@ -8,6 +8,7 @@ spec:
       replicas: 2
       template:
         spec:
+          restartPolicy: Never
           containers:
             - name: main
               image: example.com/bert:1

@@ -12,6 +12,7 @@ metadata:
   name: train-0
 spec:
   schedulingGroup: {podGroupName: train}
+  restartPolicy: Never
   containers:
     - name: main
       image: registry.example/train:1
@@ -25,6 +26,7 @@ metadata:
   name: train-1
 spec:
   schedulingGroup: {podGroupName: train}
+  restartPolicy: Never
   containers:
     - name: main
       image: registry.example/train:1
@@ -38,6 +40,7 @@ metadata:
   name: train-2
 spec:
   schedulingGroup: {podGroupName: train}
+  restartPolicy: Never
   containers:
     - name: main
       image: registry.example/train:1

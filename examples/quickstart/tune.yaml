@@ -12,6 +12,7 @@ metadata:
   name: tune-0
 spec:
   schedulingGroup: {podGroupName: tune}
+  restartPolicy: Never
   containers:
     - name: main
       image: registry.example/tune:1
@@ -25,6 +26,7 @@ metadata:
   name: tune-1
 spec:
   schedulingGroup: {podGroupName: tune}
+  restartPolicy: Never
   containers:
     - name: main
       image: registry.example/tune:1

@@ -51,6 +51,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-leader
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -78,6 +79,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -92,6 +94,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -106,6 +109,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -120,6 +124,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -134,6 +139,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -148,6 +154,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -162,6 +169,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -205,6 +213,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-leader
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -232,6 +241,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -246,6 +256,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -260,6 +271,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -274,6 +286,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -288,6 +301,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -302,6 +316,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -316,6 +331,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -359,6 +375,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-leader
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -386,6 +403,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -400,6 +418,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -414,6 +433,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -428,6 +448,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -442,6 +463,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -456,6 +478,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -470,6 +493,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: pretrain-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train

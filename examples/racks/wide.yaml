@@ -50,6 +50,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-leader
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -77,6 +78,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -91,6 +93,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -105,6 +108,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -119,6 +123,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -133,6 +138,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -147,6 +153,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -161,6 +168,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -175,6 +183,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-0-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -218,6 +227,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-leader
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -245,6 +255,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -259,6 +270,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -273,6 +285,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -287,6 +300,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -301,6 +315,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -315,6 +330,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -329,6 +345,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -343,6 +360,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-1-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -386,6 +404,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-leader
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -413,6 +432,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -427,6 +447,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -441,6 +462,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -455,6 +477,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -469,6 +492,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -483,6 +507,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -497,6 +522,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
@@ -511,6 +537,7 @@ metadata:
 spec:
   schedulingGroup:
     podGroupName: wide-2-workers
+  restartPolicy: Never
   containers:
     - name: train
       image: example.com/train
