@@ -12,6 +12,7 @@ from ganger.domain.findings.changes import (
     FieldPath,
     ListItem,
 )
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.taints import format_taint, parse_taint
 from ganger.domain.kube.wording import count_noun
 
@@ -37,7 +38,9 @@ def describe_action(change: Change) -> str:
             pods = count_noun(
                 change.pods_before + len(change.pods) if change.pods else change.pods_after, "Pod"
             )
-            return f"grew from {change.pods_before} to {pods}" if change.pods_before else f"started {pods}"
+            # The event is a creation or an edit. The Pods may have started much later.
+            is_new_gang = change.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name) and not change.pods_before
+            return f"had {pods} created" if is_new_gang else f"grew from {change.pods_before} to {pods}"
         case Action.RESUBMITTED:
             return _compare_with_last_run(change.fields[0])
         case unknown:

@@ -7,6 +7,7 @@ import msgspec
 
 from ganger.domain.findings.codes import BEFORE_NODES_CODES, NOT_READ, Code
 from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE, EndlessJobs
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.quota_shortage_words import describe_quota_shortage, quota_shortage_facts
@@ -250,6 +251,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     is_detail: bool = False
     allows_manual_nodes: bool = False
     """Whether this answer of an autoscaler leaves the advice to add nodes by hand."""
+    endless: EndlessJobs | None = None
+    """The jobs without an owner that make this cause last. The summary names them."""
 
     @property
     def stage(self) -> Stage:
@@ -258,6 +261,17 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     @property
     def facts(self) -> tuple[Phrase, ...]:
         """The whole cause, which can be read without the summary."""
+        facts = self._facts_of_cause
+        if self.endless is None:
+            return facts
+        if self.shortage is None:
+            return *facts, RESTART_POLICY_ADVICE
+        count, *details = facts
+        is_summary = self.summary == (*count, "; ", *self.endless.describe())
+        return self.summary if is_summary else count, RESTART_POLICY_ADVICE, *details
+
+    @property
+    def _facts_of_cause(self) -> tuple[Phrase, ...]:
         if self.shortage is None:
             return self.clauses
         if isinstance(self.shortage, QuotaShortage):
@@ -281,6 +295,14 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         row = shortage.rows[0]
         resource = row.resource if row.usable else self.resource
         return msgspec.structs.replace(self, summary=summary, shortage=shortage, resource=resource)
+
+    def with_endless_jobs(self, endless: EndlessJobs | None) -> "Finding":
+        """Return a copy whose summary names the `endless` jobs, if any. Its shortage must be final."""
+        if endless is None:
+            return self
+        cause = self if self.shortage is None else self.with_shortage(self.shortage.with_endless_jobs())
+        summary = (*cause.summary, "; ", *endless.describe())
+        return msgspec.structs.replace(cause, summary=summary, endless=endless)
 
     @property
     def sentence(self) -> Phrase:

@@ -98,6 +98,8 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True):
     rows: tuple[QuotaRow, ...]
     is_lasting: bool = False
     runs_in_turn: bool = False
+    has_endless_jobs: bool = False
+    """Whether Pods stay at best that a reader takes for running jobs: see `EndlessJobs`."""
 
     @property
     def horizon(self) -> Horizon:
@@ -107,6 +109,10 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True):
         if row.exceeds_whole_quota:
             return Horizon.IF_EMPTY
         return Horizon.AT_BEST if self.is_lasting else Horizon.NOW
+
+    def with_endless_jobs(self) -> "QuotaShortage":
+        """Return a copy whose words do not claim that all running jobs have ended."""
+        return replace(self, has_endless_jobs=True)
 
     def as_lasting(self) -> "QuotaShortage":
         """Return a shortage that was found on the copy without running jobs, as it is seen from today."""

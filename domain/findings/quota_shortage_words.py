@@ -6,6 +6,7 @@ from itertools import islice
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
 from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, SharedLimit
 from ganger.domain.findings.shortage import Horizon
+from ganger.domain.findings.shortage_words import at_best_suffix
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
 from ganger.domain.kube.wording import by_count, first_few
 
@@ -39,7 +40,7 @@ def _describe_row(shortage: QuotaShortage, row: QuotaRow) -> Phrase:
         includes_loan = row.room[horizon] > max(row.limit - row.used, 0)
         room = f" can get {free}{flavor} with borrowing" if includes_loan else f" has {free} free{flavor}"
     if horizon is Horizon.AT_BEST:
-        room += ", even after running jobs end"
+        room += at_best_suffix(row.room[horizon], has_endless_jobs=shortage.has_endless_jobs)
 
     omits_own_usage = row.is_additional or (row.own > 0 and horizon is not Horizon.IF_EMPTY)
     need = f"{needed} more {row.resource}" if omits_own_usage else f"{needed} {row.resource}"

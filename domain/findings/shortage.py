@@ -4,6 +4,7 @@ import enum
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.domain.findings.phrase import Ref
 
@@ -105,6 +106,8 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     domains: tuple[str, ...] = ()
     """If no topology domain suits all rows, the domains that have a usable node for this row."""
     holders: tuple[Holder, ...] = ()
+    has_endless_jobs: bool = False
+    """Whether Pods stay at best that a reader takes for running jobs: see `EndlessJobs`."""
 
     @property
     def resource(self) -> str:
@@ -181,3 +184,12 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     def never(self) -> bool:
         """Whether no end of other jobs can help. Running members pin a group only until they end."""
         return self.horizon is Horizon.IF_EMPTY and not any(each.is_pinned for each in self.topology)
+
+    def with_endless_jobs(self) -> "NodeShortage":
+        """Return a copy whose words do not claim that all running jobs have ended."""
+        return replace(
+            self,
+            rows=tuple(replace(row, has_endless_jobs=True) for row in self.rows),
+            ruled_out=tuple(each.with_endless_jobs() for each in self.ruled_out),
+            hopeless=tuple((group, own.with_endless_jobs()) for group, own in self.hopeless),
+        )

@@ -21,7 +21,6 @@ from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few, plural
 
 MAX_TRAITS: Final = 4
-_AT_BEST: Final = ", even after running jobs end"
 _PLURAL_VERBS: Final = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
 
@@ -83,6 +82,13 @@ def describe_nodes(nodes: NodesWithTrait) -> str:
     """Return a text such as `n[1-3] are cordoned`."""
     verb = by_count(len(nodes.names), nodes.verb, _PLURAL_VERBS[nodes.verb])
     return f"{first_few(compress_names(nodes.names))} {verb} {nodes.trait}"
+
+
+def at_best_suffix(room: int, *, has_endless_jobs: bool) -> str:
+    """Return the words which say that `room` was counted after the end of the jobs that can end."""
+    if not has_endless_jobs:
+        return ", even after running jobs end"
+    return " at best" if room else ""
 
 
 # The need and the room
@@ -178,7 +184,8 @@ def _room_text(row: ShortageRow, horizon: Horizon) -> str:
     elif counts_nodes and not row.beside:
         nodes = f"{room or 'none'}{_usable_text(row)}"
         if horizon is Horizon.AT_BEST:
-            return f"and {'only ' if room else ''}{nodes} will have that{_AT_BEST}"
+            later = at_best_suffix(room, has_endless_jobs=row.has_endless_jobs)
+            return f"and {'only ' if room else ''}{nodes} will have that{later}"
         return f"{nodes} {by_count(room or 1, 'has', 'have')} that"
     if row.unit is Unit.PODS and not room:
         return f"and none fits{_conditions_text(row, horizon)}"
@@ -232,7 +239,7 @@ def _conditions_text(row: ShortageRow, horizon: Horizon) -> str:
         is_in_tree = any(part.group for part in row.parts)
         text += " beside the running Pods of its tree" if is_in_tree else " beside its running Pods"
     if horizon is Horizon.AT_BEST:
-        text += _AT_BEST
+        text += at_best_suffix(row.room[horizon], has_endless_jobs=row.has_endless_jobs)
     if horizon is Horizon.IF_EMPTY and row.unit is Unit.PODS:
         text += ", even without other jobs"
     return text
@@ -279,7 +286,9 @@ def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase
 def _describe_replicas(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> str:
     needed = len(replicas.groups)
     fitting = len(replicas.fitting)
-    later = _AT_BEST if shortage.horizon is Horizon.AT_BEST else ""
+    later = ""
+    if shortage.horizon is Horizon.AT_BEST:
+        later = at_best_suffix(fitting, has_endless_jobs=shortage.rows[0].has_endless_jobs)
     if replicas.need_own_domains:
         in_each = _need_text(shortage.rows[0], shortage.horizon)
         need = f"{needed} {plural(topology.noun)} that each have {in_each}"

@@ -139,7 +139,8 @@ class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
 def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
     """Turn `finding` into text for `audience`, without the objects that this reader may not see."""
     facts = finding.facts
-    refs = (*finding.objects, *refs_in((finding.summary, *facts)))
+    endless = finding.endless.named if finding.endless else ()
+    refs = (*finding.objects, *refs_in((finding.summary, *facts)), *endless)
     return ShownFinding(
         stage=finding.stage,
         code=finding.code,

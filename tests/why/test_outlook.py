@@ -70,7 +70,7 @@ def test_job_behind_never_ending_pods_cannot_start_and_gets_node_advice():
     answered = ask_why(server(64), *job("train", 8, 2))
     assert headline_of(answered).line == (
         "Job team/train cannot start: it needs a node with 8 cpu free, "
-        "and none will have that, even after running jobs end"
+        "and none will have that; Pod team/server-0 is in the way, and does not end (restartPolicy: Always)"
     )
     assert default_advice(answered)[0] == "add a node like n (tested)"
 

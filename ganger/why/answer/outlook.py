@@ -67,6 +67,9 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         return [replace(findings[0], summary=("a job ahead of it cannot start",)), *findings[1:]]
     if findings[0].code == Code.SCHEDULING_HELD_BY_TERMINATING:
         return list(findings)  # those Pods are still on the copy, where their check does not run
+    from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
+
+    endless = endless_jobs_in_the_way(case, findings)
     counterpart = prospect.counterpart_in(findings)
     lasting = counterpart or replace(prospect.remains, remedies=(), said=None, agrees=None)
     if isinstance(prospect.remains.shortage, QuotaShortage):
@@ -76,8 +79,10 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
     elif lasting.code == Code.QUEUE_TOPOLOGY and lasting.shortage is not None:
         lasting = _with_lasting_domain(case, findings, lasting)
     elif counterpart is None or _has_other_facts_later(counterpart, prospect.remains):
-        clauses = (("even after running jobs end:",), *prospect.remains.clauses)
+        lead = "at best:" if endless else "even after running jobs end:"
+        clauses = ((lead,), *prospect.remains.clauses)
         lasting = replace(lasting, clauses=clauses, objects=prospect.remains.objects)
+    lasting = lasting.with_endless_jobs(endless)
 
     def passes(finding: Finding) -> bool:
         is_other_cause = finding.code in prospect.lasting_codes and finding.code != lasting.code

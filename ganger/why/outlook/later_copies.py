@@ -168,6 +168,12 @@ def _is_gated(state: State, pod: Pod) -> bool:
 
 def jobs_required_by_affinity(case: Case) -> list[Ref]:
     """Return the other jobs that will end or still wait, and whose Pods this job's pod affinity requires."""
+    jobs = jobs_selected_by_affinity(case)
+    return [job for job in jobs if job_will_end(case, job) or case.for_other_job(job).job.pending]
+
+
+def jobs_selected_by_affinity(case: Case) -> list[Ref]:
+    """Return the other jobs and services whose Pods this job's required pod affinity selects."""
     peers = {pod.spec.peer.terms for pod in case.job.pending}
     if not (terms := [term for each in peers if each for term in each.affinity]):
         return []
@@ -178,8 +184,7 @@ def jobs_required_by_affinity(case: Case) -> list[Ref]:
         for pod in filter(is_active, state.pods.values())
         if pod.key not in own and any(term_selects_peer(each, pod.spec.peer, namespaces) for each in terms)
     )
-    jobs = dict.fromkeys(running_job_of(case, pod) for pod in near)
-    return [job for job in jobs if job_will_end(case, job) or case.for_other_job(job).job.pending]
+    return list(dict.fromkeys(running_job_of(case, pod) for pod in near))
 
 
 def _end_running_jobs(case: Case, spared: Collection[Ref], scheduler: str) -> LaterCopy:

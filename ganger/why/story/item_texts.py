@@ -78,7 +78,7 @@ class _ItemWriter:
         return _ItemText([*lines, *clauses, *self._blame_lines()], findings or wait_findings)
 
     def describe_wait(self, on_rivals: Callable[[Rivals], None]) -> _ItemText:
-        findings = self._past.findings_of_step(self._step)
+        findings = self._past.findings_of_wait(self._step)
         cause = first_blocking_finding(findings)
         rivals = self._find_rivals(cause)
         on_rivals(rivals)

@@ -9,6 +9,7 @@ from ganger.domain.describing.rejection_reasons import UsableNodes
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Blame
 from ganger.domain.findings.codes import Code
+from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import JobStops
@@ -246,6 +247,27 @@ class PastJob:
         return self.earliest_unpruned_findings(
             step.runs[0].settled, step.end if step.stage else step.first_event
         )
+
+    def findings_of_wait(self, wait: StoryStep) -> list[Finding]:
+        """Return the findings of a wait. If it lasts, its cause names the endless jobs in the way."""
+        findings = self.findings_of_step(wait)
+        cause = first_blocking_finding(findings)
+        if wait.end is not None or cause is None or not cause.needs_test_of_waiting:
+            return findings
+        from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
+
+        latest = self.findings_at(self.excerpt.last_position)
+        case = self.case_at(self.excerpt.last_position)
+        if case is None or not latest:
+            return findings
+        try:
+            endless = endless_jobs_in_the_way(case, latest)
+        except PluginError:
+            return findings  # the blame of this wait reports the plugin
+        if endless is None:
+            return findings
+        explained = cause.with_clauses_after_first([endless.describe(), RESTART_POLICY_ADVICE])
+        return [explained if each is cause else each for each in findings]
 
     def _first_position_with_cause(self, step: StoryStep) -> int | None:
         for run in step.runs[:3]:

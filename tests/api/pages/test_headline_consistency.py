@@ -59,8 +59,10 @@ def test_event_message_has_the_same_redacted_cause_as_tenant_headline(api: Api) 
     event = headline_text_for(cluster, "PodGroup/default/g", api.clock.now())
     need = "it needs a node with 8 nvidia.com/gpu free"
     assert event == f"{need}, none has that; n0 has only 4 nvidia.com/gpu free"
-    assert headline.summary == f"{need}, and none will have that, even after running jobs end"
-    nearest, holders = headline.clauses
+    endless = "a Pod in another namespace is in the way, and does not end (restartPolicy: Always)"
+    assert headline.summary == f"{need}, and none will have that; {endless}"
+    advice, nearest, holders = headline.clauses
+    assert "restartPolicy: Never" in advice
     assert nearest == "n0 has at best 4 nvidia.com/gpu free"
     assert "another namespace" in holders
     assert "secret" not in holders

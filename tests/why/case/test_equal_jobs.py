@@ -58,7 +58,8 @@ def test_job_list_checks_equal_jobs_once_now_and_once_after_the_running_jobs(clu
         PodsDoNotFitCheck, "run", lambda check, case: calls.append("check") or run(check, case)
     )
     unstarted_jobs(cluster, cluster.state, cluster.state.at, None)
-    assert (calls.count("copy"), calls.count("check")) == (3, 4)  # only the gang `two` ever fits
+    # Only the gang `two` ever fits. It is checked once more, without the endless holder.
+    assert (calls.count("copy"), calls.count("check")) == (4, 5)
 
 
 def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):

@@ -3,6 +3,7 @@
 import pytest
 
 from ganger.domain.creation.pod_security import ENFORCE_LABEL
+from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.domain.findings.finding import Effect
 from ganger.domain.findings.phrase import Audience
 from support.questions.asking import answer
@@ -120,8 +121,12 @@ def test_job_behind_a_service_gets_the_quota_at_best_and_only_the_lasting_holder
     ending = [job(TWO_GPUS, 1, name="eval"), pod_of("eval", 0)]
     node = thing("Node", "n", namespace="", status={"allocatable": {GPU: "16", "pods": "110"}})
     objects = [node, job(four_gpus, 1), service, *ending, quota({GPUS: "6"}, {GPUS: "6"})]
-    assert answer(objects, "Job/team/train").findings[0].clauses[:3] == (
-        "it needs 4 nvidia.com/gpu, and ResourceQuota cap has 2 free, even after running jobs end",
+    assert answer(objects, "Job/team/train").findings[0].clauses[:4] == (
+        (
+            "it needs 4 nvidia.com/gpu, and ResourceQuota cap has 2 free at best; "
+            "Pod team/serve-0 is in the way, and does not end (restartPolicy: Always)"
+        ),
+        *RESTART_POLICY_ADVICE,
         "the quota's spec.hard for requests.nvidia.com/gpu is 6, with 4 still in use",
         "the quota is used by Pod serve-0 (4), which does not end",
     )

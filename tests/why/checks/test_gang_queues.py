@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.volcano import proportion_shares
 from ganger.why.quota.gang_queues import kai_queues, volcano_queues
@@ -117,7 +118,8 @@ HELD = {
 
 def test_exceeded_capability_is_given_with_its_usage_and_its_holder():
     told = answer(volcano(volcano_queue("a", capability=FOUR)), TRAIN)
-    assert told.findings[0].further_clauses[:2] == (
+    assert told.findings[0].further_clauses[:3] == (
+        *RESTART_POLICY_ADVICE,
         "the Queue's spec.capability is 4, with 3 still in use",
         "the quota is used by PodGroup old (3), which does not end",
     )

@@ -76,7 +76,8 @@ def test_whatif_cannot_tell_if_a_node_may_come_in_the_zone_of_the_disk(whatif, a
 def test_disk_stays_the_cause_unless_a_new_node_is_the_cure(whatif, autoscaler, places, fields):
     result = whatif(autoscaler, places, **fields)
     assert result.code == 1
-    assert re.search("Because +(no node reaches all its volumes: )?its disk", result.unwrapped)
+    advice = "by default, Pods run .* restartPolicy: Never +" if places == ["e"] else ""
+    assert re.search(f"Because +{advice}(no node reaches all its volumes: )?its disk", result.unwrapped)
     assert "may add nodes" not in result.unwrapped
 
 
