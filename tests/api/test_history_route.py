@@ -54,7 +54,7 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     ]
     _, created, first, bound = page["items"]
     assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
-    assert page["summary"] == "waited 2m, and runs"
+    assert page["summary"] == "waited 2m, and has run for at least 30s"
     assert first["text"] == (
         "waited 2m: Unschedulable: it needs room for 120 Pods of 1 cpu, and its nodes have room for 117; "
         "4 failed attempts; 2 later jobs started first; "
