@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from ganger.advising.unread_kinds import doubting_not_found
 from ganger.api.access import UserAccess, list_pods_right
 from ganger.domain.errors import NotFound
 from ganger.domain.state.state import State
@@ -53,9 +54,17 @@ class TenantNameResolver(NameResolver):
             return resolved
         if not (only or is_cluster_wide) and (resolved := self._find_elsewhere(kind_word, namespace, name)):
             return resolved
-        where = f"in namespace {namespace}" if only else "among the objects that you may see"
+        where = (
+            f"in namespace {namespace}"
+            if only and not is_cluster_wide
+            else "among the objects that you may see"
+        )
         message = f'{kind_word or "the name"} "{name}" not found {where}'
-        raise with_date_of_cut(self._cluster.log, NotFound(message, name=name, kind=kind_word or ""))
+        error = with_date_of_cut(self._cluster.log, NotFound(message, name=name, kind=kind_word or ""))
+        if not self._access.can_see_namespace(namespace):
+            raise error
+        with doubting_not_found(self._state, namespace):
+            raise error
 
     def _find_elsewhere(self, kind_word: str | None, searched: str, name: str) -> ResolvedName | None:
         """Search the user's other namespaces. A whole name wins over a part of a name."""

@@ -6,12 +6,14 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Self
 
+from ganger.domain.errors import NotFound
 from ganger.domain.log.events import Event
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.library.arguments import silence_cli_output
 from ganger.library.cluster_questions import ClusterQuestions
 from ganger.questions.errors import CannotDo
+from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.settings import Settings
 from ganger.questions.source import CachedSource, open_source
 from ganger.questions.targets import NameQuery, scope_cluster_read_to_target
@@ -74,5 +76,15 @@ class OpenedCluster(ClusterQuestions):
         with silence_cli_output():
             words, observed = scope_cluster_read_to_target(target.words, replace(before, namespace=place))
         kind = observed.kind if needs_kind_discovery(observed.kind) else before.kind
+        if before.files and kind != before.kind and self._is_in_namespace(target, kind):
+            return target
         self._settings = replace(self._settings, observed=replace(observed, kind=kind))
         return target._replace(words=words)
+
+    def _is_in_namespace(self, target: NameQuery, word: str) -> bool:
+        """Return True if `word` is the namespace of the named job, so that no file needs a second read."""
+        with silence_cli_output(), self._open_for_question() as cluster:
+            try:
+                return resolve_name(cluster, target, Purpose.WHY).ref.namespace == word
+            except NotFound:
+                return False

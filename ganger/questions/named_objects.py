@@ -110,7 +110,7 @@ class NameResolver:
     def _find_with_word_as_namespace(self, word: str, name: str, error_as_kind: NotFound) -> ResolvedName:
         """Resolve `word/name`. If that fails too, raise the error of the likelier meaning of `word`."""
         if not self._is_namespace(word):
-            raise self._with_similar_namespace(word, name, error_as_kind) from None
+            raise self._with_unknown_namespace(word, name, error_as_kind) from None
         try:
             resolved = self._find(None, word, name, only=True)
         except NotFound:
@@ -126,26 +126,25 @@ class NameResolver:
 
         return has_had_namespace(self._cluster, self._state, word)
 
-    def _with_similar_namespace(self, word: str, name: str, error: NotFound) -> NotFound:
+    def _with_unknown_namespace(self, word: str, name: str, error: NotFound) -> NotFound:
         from ganger.history.lookup.namespaces import current_namespaces
 
-        if is_well_known_kind(word):
+        is_kind_unknown = error.kind == word and not error.name
+        if not is_kind_unknown:
             return error
-        meant = nearest_name(word, current_namespaces(self._state))
-        if meant is None:
-            return error
-        return NotFound(f"{word}/{name} not found; did you mean the namespace {meant}?", name=name)
+        text = f'{error}, nor a namespace "{word}"'
+        if meant := nearest_name(word, current_namespaces(self._state)):
+            text = f'"{word}" is neither a kind nor a namespace; did you mean {meant}/{name}?'
+        return NotFound(text, kind=word)
 
     def _find(self, kind_word: str | None, namespace: str, name: str, *, only: bool) -> ResolvedName:
         """Search `namespace`, and unless `only` is set, then all others."""
-        from ganger.advising.unread_kinds import doubting_not_found
 
         if kind_word is None:
             return self._find_job(None, namespace, self._name_to_look_up(name), only=only)
         if (kind := find_stored_kind(kind_word)) is not None:
             name = self._name_to_look_up(name) if kind is POD_GROUP else name.lower()
-            with doubting_not_found(self._state, ""):
-                return self._find_stored_object(kind, namespace, name, only=only)
+            return self._find_stored_object(kind, namespace, name, only=only)
         if self._purpose is Purpose.HISTORY:
             from ganger.history.lookup.recorded_kinds import find_recorded_kind, find_recorded_object
 
@@ -168,6 +167,8 @@ class NameResolver:
         from ganger.history.lookup.find import find_of_stored_kind, gangs_of_workload
 
         match = find_of_stored_kind(self._cluster, self._state, kind, namespace, name, only=only)
+        if match is None:
+            raise self._missing_object_error(kind, kind.key_of(namespace, name))
         notes: tuple[str, ...] = ()
         if match.key != kind.key_of(namespace, name):
             notes = (f"{name} is {kind.singular}/{match.key}",)
@@ -176,6 +177,15 @@ class NameResolver:
             note = f"workload/{match.key} has podgroup/{gangs[0]}{_and_others(gangs, 'gang')}"
             return ResolvedName(f"{POD_GROUP.name}/{gangs[0]}", notes=(*notes, note))
         return ResolvedName(match.subject, notes=notes)
+
+    def _missing_object_error(self, kind: Kind, key: str) -> NotFound:
+        from ganger.history.lookup.find import not_found_with_hint, with_date_of_cut
+
+        if self._purpose is Purpose.WHY:
+            from ganger.why.case.past_cluster import PastCluster
+
+            return PastCluster(self._cluster, self._state, self._state.at).explain_not_found(kind, key)
+        return with_date_of_cut(self._cluster.log, not_found_with_hint(self._state, kind, key))
 
     def _find_job(self, kind_word: str | None, namespace: str, name: str, *, only: bool) -> ResolvedName:
         """Find a job, or else what is left of it. Without a kind, also find a gang, a Pod or a node."""

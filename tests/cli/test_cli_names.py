@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from ganger import open as open_cluster
 from support.commands.cli_world import Ganger
 from support.objects.build import group, node, pod
 from support.objects.job_objects import batch_job
@@ -38,6 +39,7 @@ def file(folder: Path) -> str:
         pytest.param(["podgroup/llama", "-n", "research"], False, id="KIND/NAME"),
         pytest.param(["podgroup/llama"], True, id="in the one namespace that has it"),
         pytest.param(["llama"], True, id="NAME"),
+        pytest.param(["research/llama"], True, id="NAMESPACE/NAME"),
         pytest.param(["Llama"], True, id="capitals"),
     ],
 )
@@ -160,3 +162,9 @@ def test_json_of_why_has_the_headline_of_the_text(ganger: Ganger, file: str, nam
     question = ("why", name, "--level", level, "-f", file)
     headline = json.loads(ganger(*question, "-o", "json").out)["headline"]
     assert headline == ganger(*question).out.replace("\n    ", " ").splitlines()[0]
+
+
+def test_python_does_not_read_a_file_again_for_a_namespace(file: str) -> None:
+    with open_cluster(file) as cluster:
+        Path(file).unlink()
+        assert cluster.why("b/twin").object.subject == "PodGroup/b/twin"

@@ -89,7 +89,8 @@ def test_errors_say_what_is_wrong_with_a_name(ganger, server):
     for name, text in (
         ("twin", "can be podgroup/twin -n lab, podgroup/twin -n ml"),
         ("lab/etl", "nothing in namespace lab has 'etl' in its name; elsewhere: podgroup/etl -n jobs"),
-        ("labs/twin", "did you mean the namespace lab?"),
+        ("labs/twin", "did you mean lab/twin?"),
+        ("unheard/twin", 'nor a namespace "unheard"'),
         ("ml/n1", "nothing in namespace ml has 'n1' in its name"),
         ("pod/missing", 'pods "missing" not found'),
     ):

@@ -44,11 +44,8 @@ class AmbiguousName(NotFound):
 
 def find_of_stored_kind(
     cluster: Cluster, state: State, kind: Kind, namespace: str, name: str, *, only: bool
-) -> FoundObject:
-    """Return the object in `namespace`, or, unless `only` is set, in the one namespace that has had it.
-
-    Raises NotFound, which names the namespaces that have such an object.
-    """
+) -> FoundObject | None:
+    """Return the object in `namespace`, or, unless `only` is set, in the one namespace that has had it."""
     key = kind.key_of(namespace, name)
     kinds = [kind]
     if kind in (POD_GROUP, WORKLOAD) and state.observed is not None:
@@ -63,7 +60,7 @@ def find_of_stored_kind(
                 return FoundObject(each, each.key_of(homes[0], name), "")
             if homes:
                 break
-    raise with_date_of_cut(cluster.log, not_found_with_hint(state, kind, key))
+    return None
 
 
 def _has_ever_existed(cluster: Cluster, state: State, kind: Kind, key: str) -> bool:

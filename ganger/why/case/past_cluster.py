@@ -262,7 +262,7 @@ class PastCluster:
     def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
         gone = self._find_newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
         if gone is None:
-            raise with_date_of_cut(self.cluster.log, self._not_found_error(kind, key))
+            raise self.explain_not_found(kind, key)
         last = self._cluster_before_position(gone.position)
         record = record_of(last.state, kind.name, key)
         assert record is not None, "a deleted object existed before"
@@ -280,7 +280,8 @@ class PastCluster:
         state = self.cluster.state_at(position - 1)
         return PastCluster(self.cluster, state, state.at)
 
-    def _not_found_error(self, kind: Kind, key: str) -> NotFound:
+    def explain_not_found(self, kind: Kind, key: str) -> NotFound:
+        """Return the error for an object that the log lacks, with the reasons why it may still exist."""
         name = key.rpartition("/")[2]
         text = str(not_found_error(kind, name))
         namespace = key.rpartition("/")[0]
@@ -294,7 +295,9 @@ class PastCluster:
             covered = f"which begins after position {begins}" if begins else f"up to position {ends}"
             text += f": not in the log, {covered}"
         text += "".join(f"; {hint}" for hint in self._not_found_hints(kind, key))
-        return NotFound(text, name=name, group=kind.group, kind=kind.plural)
+        return with_date_of_cut(
+            self.cluster.log, NotFound(text, name=name, group=kind.group, kind=kind.plural)
+        )
 
     def _not_found_hints(self, kind: Kind, key: str) -> Iterator[str]:
         """Yield hints for a NotFound error: Pods that wait for the group, and namesakes elsewhere."""
