@@ -103,7 +103,8 @@ class NameResolver:
         try:
             return self._find(kind, target.namespace, name, only=target.only)
         except NotFound as error:
-            if kind is None:
+            has_slash = any("/" in word for word in target.words)
+            if kind is None or not has_slash:
                 raise
             return self._find_with_word_as_namespace(kind, name, error)
 

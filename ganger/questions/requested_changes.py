@@ -190,7 +190,7 @@ def _resolve_deletion(typed: NamedObject, resolve: Callable[[NameQuery], Resolve
     word = typed.kind.name
     if is_well_known_kind(word):
         return typed
-    meant = resolve(NameQuery((word, typed.name), typed.namespace, only=True)).ref
+    meant = resolve(NameQuery((f"{word}/{typed.name}",), typed.namespace, only=True)).ref
     if meant.namespace != word:
         return typed
     if meant.name != typed.name:

@@ -152,6 +152,17 @@ def test_get_falls_back_to_the_given_namespace_if_listing_all_is_forbidden(
     assert "only namespace research could be read" in told.err
 
 
+@pytest.mark.slow
+def test_why_reads_the_namespace_of_the_name_if_listing_all_is_forbidden(
+    ganger: Ganger, folder: Path
+) -> None:
+    with small_cluster(ScriptedApiServer()).running() as server:
+        server.answer("/api/v1/pods", "refused/one-kind-403")
+        server.answer("/api/v1/namespaces/research/pods", "list/pages-3")
+        told = ganger("why", "research/web", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
+    assert "only namespace research could be read" in told.err
+
+
 def test_diff_compares_a_dump_with_the_running_cluster(
     ganger: Ganger, folder: Path, kubeconfig: Path
 ) -> None:

@@ -106,7 +106,7 @@ def test_why_finds_a_waiting_job_by_its_name_alone(position: str, reader: str, g
     assert (found.code, found.out) == (1, ganger("why", "pg/big", "--server", reader).out)
     assert "big is podgroup/default/big" in found.err
     assert "similar: podgroup/big -n default" in ganger.error("why", "bigg", "--server", reader)
-    assert "a name needs its kind, as in job/big" in ganger.error("history", "big", "--server", reader)
+    assert ganger("history", "big", "--server", reader).err == "big is podgroup/default/big\n"
 
 
 def test_diff_prints_the_same_from_server_and_store(position: str, reader: str, ganger: Ganger) -> None:

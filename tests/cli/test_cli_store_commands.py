@@ -166,7 +166,7 @@ def test_why_lists_remedies_unless_the_deadline_is_zero(
             "error: invalid value for '--level': must be one of 0, 1, 2, 3",
             id="a level that is not there",
         ),
-        pytest.param(["why", "pg"], "error: give one object: KIND/NAME, ", id="no name"),
+        pytest.param(["why", "pg"], "error: give one object: NAME, KIND/NAME, ", id="no name"),
         pytest.param(["why", "pg", "big", "few"], "error: give one object", id="two names"),
         pytest.param(["history"], "error: missing argument '[KIND/]NAME'", id="nothing"),
         pytest.param(["why", "big", "-A"], "error: give either a name or -A", id="one and all"),
