@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 import pytest
-from hypothesis import Phase, example, given, settings
+from hypothesis import Phase, assume, example, given, settings
 from hypothesis import strategies as st
 
 import ganger
@@ -54,6 +54,10 @@ QUESTIONS = {
 }
 
 
+def event_types(cluster):
+    return [type(each.payload).__name__ for each in cluster.events]
+
+
 def answer_or_error(ask, cluster, name):
     try:
         return ask(cluster, name)
@@ -70,13 +74,15 @@ def cluster(request):
 @settings(max_examples=rounds(2, full=50), phases=WITHOUT_SHRINKING)
 @given(st.lists(CHANGES, max_size=5))
 @example([Apply((node("n1", gpu=8),)), Apply(gang("h", 2, 8)), Delete("Pod", "default/g-0")])
-def test_the_three_clusters_give_equal_answers_after_equal_changes(tmp_path_factory, changes):
+def test_the_three_clusters_give_equal_answers_for_equal_histories(tmp_path_factory, changes):
     memory = MemoryCluster()
     stored = ClusterMachine().cluster
     for cluster in (memory, stored):
         for change in (Apply(TOO_LARGE), *changes, Apply(gang("last", 2, 16))):
             perform(change, cluster.wait(60))
             cluster.settle()
+    assert sorted(event_types(memory)) == sorted(event_types(stored))
+    assume(event_types(memory) == event_types(stored))  # a worker's kubelets can act between two decisions
     path = tmp_path_factory.mktemp("log") / "log.jsonl"
     with path.open("wb") as file:
         export_log(stored.log, file)
