@@ -15,9 +15,7 @@ from ganger.domain.log.events import PAYLOADS
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.history.times.moments import MOMENT_FORMS, Moment, parse_time_us, resolve_moment
-from ganger.history.times.present import (
-    present_time,
-)
+from ganger.history.times.present import present_time
 from ganger.worker.cluster import Cluster
 
 AT_HELP = f"as of {MOMENT_FORMS}; now if left out"

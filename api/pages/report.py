@@ -28,9 +28,7 @@ from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.history.timeline import TimeWindow, choose_sample_interval, window_from_log_start_to_now
-from ganger.history.times.present import (
-    OVERDUE_US,
-)
+from ganger.history.times.present import OVERDUE_US
 from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.report import build_report

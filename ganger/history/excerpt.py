@@ -14,9 +14,7 @@ from ganger.history.history import HistoryEntry, recording_gap_entries, stored_e
 from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
-from ganger.history.times.present import (
-    present_time,
-)
+from ganger.history.times.present import present_time
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

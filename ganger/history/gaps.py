@@ -13,9 +13,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import NotWatched
 from ganger.domain.state.state import State
-from ganger.history.times.present import (
-    OVERDUE_US,
-)
+from ganger.history.times.present import OVERDUE_US
 from ganger.record.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.store.errors import describe_harmful_damage
 from ganger.store.log import EventLog

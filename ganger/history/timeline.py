@@ -28,11 +28,7 @@ from ganger.history.gaps import gap_notes
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.node_users import NodesHeld, attempts_and_node_users_of
 from ganger.history.times.moments import Moment, log_start_time
-from ganger.history.times.present import (
-    default_period_end,
-    present_time,
-    stopped_recorder_notes,
-)
+from ganger.history.times.present import default_period_end, present_time, stopped_recorder_notes
 from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of

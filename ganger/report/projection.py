@@ -24,10 +24,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.history.gaps import gap_notes, gaps_between, has_lost_pods
 from ganger.history.timeline import window_from_log_start_to_now
-from ganger.history.times.present import (
-    default_period_end,
-    recorder_stop_time,
-)
+from ganger.history.times.present import default_period_end, is_imported_record, recorder_stop_time
 from ganger.report.cache_fold import (
     BLOCK_JOBS,
     CacheFold,
@@ -112,6 +109,8 @@ def build_projection(
     logged = window_from_log_start_to_now(cluster)
     begin = logged.begin
     now = logged.end if now is None else max(now, log.head().at)
+    if is_imported_record(cluster) and not is_in_memory:  # no GPU-hours are known after its last event
+        now = log.head().at
     end = default_period_end(cluster, now)
     notes = []
     if until is None or until > end:

@@ -21,9 +21,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.timeline import ResourceInTime
 from ganger.history.times.moments import Moment
-from ganger.history.times.present import (
-    present_time,
-)
+from ganger.history.times.present import present_time
 from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.whatif.forking.forks import attempt_schedule_of, create_forks, run_forks_in_lockstep
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder

@@ -28,9 +28,7 @@ from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
-from ganger.history.times.present import (
-    present_time,
-)
+from ganger.history.times.present import present_time
 from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty

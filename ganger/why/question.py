@@ -19,9 +19,7 @@ from ganger.domain.state.state import State
 from ganger.history.gaps import add_gaps_to_not_found, describe_gaps_at
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
 from ganger.history.stops import stops_of_job
-from ganger.history.times.present import (
-    present_time,
-)
+from ganger.history.times.present import present_time
 from ganger.history.wait import summarize_wait
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.concluding import conclusions_of

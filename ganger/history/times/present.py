@@ -25,8 +25,8 @@ def present_time(cluster: Cluster) -> int:
     """Return the "now" of a question, in microseconds. Read it once for a request, and pass it on."""
     if cluster.state.observed is None:
         return cluster.clock.now()
-    is_imported = cluster.log.last_recorder_commit_time() is None
-    if is_imported and isinstance(cluster.clock, SystemClock):  # the clock of a file stands at its end
+    # The clock of a file already stands at its end.
+    if isinstance(cluster.clock, SystemClock) and is_imported_record(cluster):
         return cluster.log.head().at
     return recorder_stop_time(cluster) or cluster.clock.now()
 
@@ -44,6 +44,10 @@ def default_period_end(cluster: Cluster, now: int, since: int | None = None) -> 
     if since is not None and since > end:
         return cluster.clock.now()
     return end
+
+
+def is_imported_record(cluster: Cluster) -> bool:
+    return cluster.state.observed is not None and cluster.log.last_recorder_commit_time() is None
 
 
 def recorder_stop_time(cluster: Cluster) -> int | None:

@@ -13,11 +13,7 @@ from ganger.history.lasting_changes import may_hide_changes
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment, log_start_time
-from ganger.history.times.present import (
-    default_period_end,
-    present_time,
-    recorder_stop_time,
-)
+from ganger.history.times.present import default_period_end, present_time, recorder_stop_time
 from ganger.why.case.case import NO_JOB, Case
 from ganger.worker.cluster import Cluster
 

@@ -35,9 +35,7 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.history.recent_versions import is_dump
 from ganger.history.stops import life_of_job
 from ganger.history.times.moments import Moment
-from ganger.history.times.present import (
-    present_time,
-)
+from ganger.history.times.present import present_time
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.answer.shown_stops import was_interrupted
