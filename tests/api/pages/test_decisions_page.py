@@ -97,7 +97,7 @@ def test_row_has_its_event_unless_that_is_large(decided: Api, monkeypatch: pytes
 
 
 @pytest.mark.slow(one_in=3)
-@pytest.mark.parametrize("query", ["since=soon", "since=5&until=2", "object=wide", "only=advice"])
+@pytest.mark.parametrize("query", ["since=soon", "since=5&until=2", "object=a/b/c/d", "only=advice"])
 def test_bad_filter_is_named(decided: Api, query: str) -> None:
     reply = decided.client.get(f"{PAGE}?{query}")
     assert reply.status_code == 400
