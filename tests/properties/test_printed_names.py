@@ -26,11 +26,12 @@ SOURCES = [
     *sorted(DATA.glob("stories/*.zst")),
     *sorted(DATA.glob("lives/*.zst")),
 ]
-WITHOUT_LISTED_JOBS = ("one-more-node.json", "older-job.jsonl.zst")
+WITHOUT_JOBS = "one-more-node.json"
 
 
 def names_in(text, namespaces):
     """Return each `namespace/name`, `kind/namespace/name` and `Kind namespace/name`, but no queue."""
+    text = re.sub(r"(?m)^(\S+) +([A-Z][\w.]*)/([^/\s]+) ", r"\2/\1/\3 ", text)  # the columns of `report`
     kind = r"\w[\w.]*/|(?:\w*(?:Job|Set|Group)|Pod|Workload|Deployment) "
     key = rf"(?:{'|'.join(namespaces)})/\w(?:[\w.@-]*\w)?"
     return set(re.findall(rf"(?<![\w./-])(?<!Queue )(?:{kind})?{key}(?![\w/-])", text))
@@ -66,7 +67,7 @@ def misread_names(questions, names):
 @pytest.mark.slow(one_in=18, ci_one_in=6)
 @pytest.mark.parametrize(
     "path",
-    [each for each in SOURCES if each.name not in WITHOUT_LISTED_JOBS],
+    [each for each in SOURCES if each.name != WITHOUT_JOBS],
     ids=lambda path: f"{path.parent.name}/{path.name}",
 )
 def test_why_and_history_take_each_printed_name(path, capsys, monkeypatch):
