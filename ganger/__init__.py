@@ -9,6 +9,7 @@ docs/architecture.md has the table of the folders. To read the code, start with 
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from ganger.domain.describing.effects import GroupQuorum as GroupQuorum
     from ganger.domain.describing.queue_listing import QueuedEntity as QueuedEntity
     from ganger.domain.errors import GangerError as GangerError
     from ganger.domain.scheduling.cycle import decide as decide
@@ -21,10 +22,10 @@ if TYPE_CHECKING:
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.library.opening import read_events as read_events
-    from ganger.library.state_views import GroupQuorum as GroupQuorum
     from ganger.library.state_views import queue_of as queue_of
     from ganger.library.state_views import quorum_of as quorum_of
     from ganger.replay.replay import ReplayResult as ReplayResult
+    from ganger.replay.steps import Step as Step
     from ganger.report.totals import Report as Report
     from ganger.reproduce.reproduce import Reproduction as Reproduction
     from ganger.whatif.whatif import WhatIf as WhatIf
@@ -36,7 +37,7 @@ _MODULES = {
     "Changes": "ganger.why.operations.items",
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
-    "GroupQuorum": "ganger.library.state_views",
+    "GroupQuorum": "ganger.domain.describing.effects",
     "LogPage": "ganger.history.log_pages",
     "OpenedCluster": "ganger.library.opened_cluster",
     "QueuedEntity": "ganger.domain.describing.queue_listing",
@@ -46,6 +47,7 @@ _MODULES = {
     "Report": "ganger.report.totals",
     "Reproduction": "ganger.reproduce.reproduce",
     "State": "ganger.domain.state.state",
+    "Step": "ganger.replay.steps",
     "StoryPage": "ganger.why.story.items",
     "WhatIf": "ganger.whatif.whatif",
     "apply": "ganger.domain.state.reducer",

@@ -105,6 +105,7 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
         "GET /ui/quota": _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),
         "GET /ui/changes": changes_page,
         "GET /ui/changes/{position}": changes_page,
+        "GET /ui/log": log,
         "GET /ui/log/{position}": log,
         "GET /ui/{kind}": _list_page_rights,
         f"GET /ui/{_IN_NAMESPACE}": partial(_job_or_object_rights, ["why", "history", "map"]),

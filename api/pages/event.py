@@ -39,6 +39,7 @@ def event(request: Request, served: ExistingCluster, position: Position) -> Resp
     stored = cluster.log.get(position)
     if stored is None:
         raise Expired(f"there is no event at position {position}")
+    begin = cluster.log.position_before_start()  # a pruned log keeps single events from before it
     render = partial(
         render_stateless_page,
         request,
@@ -48,6 +49,10 @@ def event(request: Request, served: ExistingCluster, position: Position) -> Resp
         time=rfc3339_micro(stored.at),
         type=stored.type,
         has_history=not is_dump(cluster, cluster.state),
+        may_read_events=True,
+        has_previous=position - 1 > begin,
+        has_next=begin <= position < cluster.log.head().position,
+        step=decode_line(stored.line).batch if position > begin else None,
         has_queues=has_queues(cluster.state),
     )
     visible = visible_event(request, stored)

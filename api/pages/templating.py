@@ -20,6 +20,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN, count_noun
 from ganger.history.history import HistoryEntry
+from ganger.tables.object_output import format_json_or_yaml
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
@@ -117,6 +118,7 @@ _environment.filters |= {
     "waiting": describe_wait_time_and_attempts,
     "what_happened": _event_summary_text,
     "whole_times": formatting.wrap_times_in_html,
+    "yaml": partial(format_json_or_yaml, output="yaml"),
 }
 
 

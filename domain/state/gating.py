@@ -84,6 +84,11 @@ def _quorum_gate(root: Group) -> QueueGate:
     return QueueGate(Lane.GATED, "GangScheduling", text)
 
 
+def is_quorum_gate(gate: QueueGate) -> bool:
+    """Return whether a gang or a tree is gated because it has too few members."""
+    return (gate.lane, gate.plugin) == (BELOW_MINIMUM.lane, BELOW_MINIMUM.plugin)
+
+
 def _incomplete_tree_gate(chain: ParentChain) -> QueueGate:
     kind, _, key = (chain.missing or "").partition("/")
     if kind == POD_GROUP:

@@ -251,6 +251,12 @@ class Queue:
         """Those of them that only wait for capacity for a demand."""
         self.without_demand = NamespaceQueues()
         """The others, such as new entities. An entity that is set aside is in neither of the two."""
+        self._touched: set[str] | None = None
+
+    def track_changes(self) -> set[str]:
+        """Return a set to which this queue, but no copy, adds each entity that is put, woken or dropped."""
+        self._touched = set()
+        return self._touched
 
     def configure(self, *, by_clock: bool, by_demand: bool) -> None:
         self.by_clock, self.by_demand = by_clock, by_demand
@@ -313,6 +319,8 @@ class Queue:
         name = entity.name
         self.entities[name] = entity
         version = self._new_version(name)
+        if self._touched is not None:
+            self._touched.add(name)
         if self._wake_condition_of:
             self._remove_from_waiting(name)
         if asks is not None:
@@ -369,6 +377,8 @@ class Queue:
     def drop(self, name: str) -> None:
         """Remove an entity that has no pending Pod any more."""
         if self.entities.pop(name, None) is not None:
+            if self._touched is not None:
+                self._touched.add(name)
             del self._versions[name]
             self._untried.pop(name, None)
             self._remove_from_waiting(name)
@@ -411,18 +421,21 @@ class Queue:
         for pods in [pods for pods in by_size if pods > beyond]:
             for name in by_size.pop(pods):
                 del self._wake_condition_of[name]
-                entity = self.entities[name]
-                entity.woken = position
-                self._push_to_backoff(entity)
+                self._mark_woken(name, position)
         if not by_size:
             del self._waiting_for_change[wake_condition.change_kind][wake_condition]
 
     def wake_entity(self, name: str, position: int) -> None:
         """Schedule a retry for one refused entity, if it is waiting for a change in the cluster."""
         if self._remove_from_waiting(name):
-            entity = self.entities[name]
-            entity.woken = position
-            self._push_to_backoff(entity)
+            self._mark_woken(name, position)
+
+    def _mark_woken(self, name: str, position: int) -> None:
+        entity = self.entities[name]
+        entity.woken = position
+        self._push_to_backoff(entity)
+        if self._touched is not None:
+            self._touched.add(name)
 
     def _remove_from_waiting(self, name: str) -> bool:
         """Remove `name` from `_waiting_for_change`, and return whether it was there."""

@@ -62,12 +62,7 @@ class ObjectVersions:
         old = old or self._read_version_before(new, position)
         if old is None or old.uid != new.uid:
             return None
-        fields = changed_fields(
-            new.kind, msgspec.json.decode(old.manifest), msgspec.json.decode(new.manifest)
-        )
-        if new.kind == "Pod" and new.key in self._bound_pods:
-            fields = [field for field in fields if field.path != _NODE_NAME]
-        return without_implied_fields(fields)
+        return compare_versions(old, new, was_bound=new.kind == "Pod" and new.key in self._bound_pods)
 
     def _read_version_before(self, new: _Version, position: int) -> _Version | None:
         if self._earlier is None or new.key != self._own_key:
@@ -79,6 +74,14 @@ class ObjectVersions:
             if old is not None and (old.kind, old.key) == (new.kind, new.key):
                 return old
         return None
+
+
+def compare_versions(old: _Version, new: _Version, *, was_bound: bool) -> list[FieldChange]:
+    """Return the changed fields. The node of a Pod that `was_bound` by an earlier event is no change."""
+    fields = changed_fields(new.kind, msgspec.json.decode(old.manifest), msgspec.json.decode(new.manifest))
+    if was_bound:
+        fields = [field for field in fields if field.path != _NODE_NAME]
+    return without_implied_fields(fields)
 
 
 def version_in(payload: ev.Payload) -> _Version | None:

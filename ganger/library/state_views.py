@@ -1,25 +1,11 @@
 """Read-only views of a State, for users. The State's own fields can change in any release."""
 
-import msgspec
-
+from ganger.domain.describing.effects import GroupQuorum, read_quorum
 from ganger.domain.describing.queue_listing import QueuedEntity, list_queue
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.wording import nearest_name
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
-
-
-class GroupQuorum(msgspec.Struct, frozen=True, kw_only=True):
-    """How many members a group needs and has. The members of a composite are the groups directly below it."""
-
-    min_count: int
-    """Its `minCount` or `minGroupCount`; 1 under the basic policy."""
-    members: int
-    """The Pods that wait or are on nodes. For a composite, the groups that have their own quorum."""
-    scheduled: int
-    """The Pods on nodes. For a composite, the groups that have their own minimum on nodes."""
-    is_met: bool
-    """Whether `members` reaches `min_count`."""
 
 
 def queue_of(state: State, now: int | None = None) -> tuple[QueuedEntity, ...]:
@@ -34,18 +20,7 @@ def queue_of(state: State, now: int | None = None) -> tuple[QueuedEntity, ...]:
 def quorum_of(state: State, group: str) -> GroupQuorum:
     """Return the quorum of `group`, such as `PodGroup/default/train` or `default/train`. Raises NotFound."""
     _require_state(state)
-    found = _find_group(state, group)
-    counts = state.member_counts()
-    if found.kind == POD_GROUP:
-        members = counts.created(found.key)
-    else:
-        members = state.forest.count_ready_children(found.key)
-    return GroupQuorum(
-        min_count=found.min_count,
-        members=members,
-        scheduled=state.forest.tree(found).count_toward_minimum(counts.placed),
-        is_met=state.forest.has_quorum(found),
-    )
+    return read_quorum(state, _find_group(state, group))
 
 
 def _require_state(value: object) -> None:

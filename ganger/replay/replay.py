@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from os import PathLike
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
@@ -21,6 +21,7 @@ from ganger.domain.log.events import (
     Advised,
     ClaimReserved,
     DevicesAllocated,
+    Event,
     GroupAttempted,
     HoldPaused,
     NodesHeld,
@@ -222,22 +223,43 @@ def replay(
     other scheduling rules are repeated, too. Raises CorruptLog with the position if the hash chain is broken
     or an event cannot be folded. With the position `until`, the replay ends after the batch of that event.
     """
-    return _Replay(source, snapshots, against_current).run(progress, until)
+    run = Replay(source, snapshots=snapshots, against_current=against_current, until=until)
+    for each in run.events():
+        if progress is not None and each.stored.position % _PROGRESS_EVERY == 0:
+            progress(each.stored.position)
+    if progress is not None:
+        progress(run.state.position)
+    return run.result()
 
 
-class _Replay:
-    def __init__(self, source: ReplaySource, snapshots: Snapshots | None, against_current: bool) -> None:
+class NextEvent(NamedTuple):
+    """An event that is about to be folded. `batch` is the first position of its batch."""
+
+    stored: StoredEvent
+    event: Event
+    batch: int
+
+
+class Replay:
+    """A `replay` that can be watched: go through its `events`, and then ask for its `result`."""
+
+    def __init__(
+        self, source: ReplaySource, *, snapshots: Snapshots | None, against_current: bool, until: int | None
+    ) -> None:
         beginning = source.beginning()
+        self.divergence: Divergence | None = None
         self._source = source
+        self._until = until
+        self._events = 0
         self._against_current = against_current
         self._snapshots = snapshots
         self._unchecked = [] if snapshots is None else snapshots.positions()  # newest first
-        self._state = State() if beginning is None else decode_state(beginning.state.state)
-        self._begins = self._state.position
+        self.state = State() if beginning is None else decode_state(beginning.state.state)
+        self._begins = self.state.position
         self._checker = ChainChecker(EMPTY_HEAD if beginning is None else beginning.head)
-        self._again = DecisionReplayer(self._state, source.attempts())
+        self._again = DecisionReplayer(self.state, source.attempts())
         advice = ((each.position, decode_advice(each)) for each in source.events() if each.type == ADVISED)
-        self._advice = AdviceReplayer(self._state, advice)
+        self._advice = AdviceReplayer(self.state, advice)
         self._attempts = 0
         self._unseen = 0
         self._elsewhere: dict[str, int] = {}
@@ -250,38 +272,40 @@ class _Replay:
         self._compared = 0
         self._bad: list[BadSnapshot] = []
 
-    def run(self, progress: ProgressCallback | None, until: int | None) -> ReplayResult:
+    def events(self) -> Iterator[NextEvent]:
+        """Yield each event after it was compared, and before it is folded. Stop at the first divergence."""
+        until = self._until
         if until is not None and until < self._begins:
             raise before_log_start_error(until, self._begins)
         divergence = None
         for stored in self._source.events():
             if until is not None and stored.position > until and decode_line(stored.line).index == 0:
-                divergence = self._missing_event_divergence()
                 break
             self._again.redecide_for_current_state()
             self._advice.recompute_for_current_state()
-            divergence = self._compare_event(stored, self._checker.check(stored))
+            envelope = self._checker.check(stored)
+            divergence = self._compare_event(stored, envelope)
             if divergence is not None:
                 break
             event = EVENT_READER.decode_event(stored.type, stored.line)
+            yield NextEvent(stored, event, envelope.batch)
             self._again.mark_invalidated_decisions(event)
-            fold(self._state, (event,))
+            fold(self.state, (event,))
+            self._events += 1
             self._verify_stored_snapshot(stored)
-            if progress is not None and stored.position % _PROGRESS_EVERY == 0:
-                progress(stored.position)
-        else:
-            divergence = self._missing_event_divergence()
-        if divergence is not None and _has_claims_but_no_claim_objects(self._state):
+        divergence = divergence or self._missing_event_divergence()
+        if divergence is not None and _has_claims_but_no_claim_objects(self.state):
             divergence = msgspec.structs.replace(divergence, claims_unknown=True)
-        if progress is not None:
-            progress(self._state.position)
+        self.divergence = divergence
+
+    def result(self) -> ReplayResult:
         return ReplayResult(
-            same=divergence is None and not self._bad,
-            events=self._state.position - self._begins,
+            same=self.divergence is None and not self._bad,
+            events=self._events,
             attempts=self._attempts,
             elsewhere=sum(self._elsewhere.values()),
             head_hash=self._checker.head.hash.hex(),
-            divergence=divergence,
+            divergence=self.divergence,
             unseen=self._unseen,
             begins_after=self._begins,
             versions=tuple(sorted(self._elsewhere)),
@@ -308,7 +332,7 @@ class _Replay:
                 return build_divergence(stored.position, payload, None, self._attempt, overtaken=late)
             self._expected = deque(self._again.redecided_payloads(self._attempt))
         elif envelope.batch != self._batch:
-            is_observed = stored.type == PodNominated.__name__ and self._state.observed is not None
+            is_observed = stored.type == PodNominated.__name__ and self.state.observed is not None
             if stored.type in DECISION_TYPES and not is_observed and envelope.batch != self._folded_batch:
                 return build_divergence(stored.position, bytes(envelope.payload), None)
             return self._missing_event_divergence()
@@ -340,15 +364,21 @@ class _Replay:
             return bytes(envelope.payload)
         return _encode(EVENT_READER.decode_event(stored.type, stored.line).payload)
 
+    def repeats(self, decision: GroupAttempted | Advised) -> bool:
+        """Return whether this replay makes a logged decision again."""
+        return self._accepts_rules_of(decision) and decision.snapshot >= self._begins
+
+    def _accepts_rules_of(self, decision: GroupAttempted | Advised) -> bool:
+        return self._against_current or is_replayed_by_default(decision.scheduler)
+
     def _should_replay_and_count_skips(self, attempt: GroupAttempted | Advised) -> bool:
         if not is_replayed_by_default(attempt.scheduler):
             self._elsewhere[attempt.scheduler] = self._elsewhere.get(attempt.scheduler, 0) + 1
-            if not self._against_current:
-                return False
-        if attempt.snapshot < self._begins:
+        if self.repeats(attempt):
+            return True
+        if self._accepts_rules_of(attempt):
             self._unseen += 1
-            return False
-        return True
+        return False
 
     def _missing_event_divergence(self) -> Divergence | None:
         """Return a Divergence if the replayed decision has more events than were logged; else None."""
@@ -356,7 +386,7 @@ class _Replay:
         if not self._expected:
             return None
         return build_divergence(
-            self._state.position + 1, None, _encode(self._expected.popleft()), self._attempt
+            self.state.position + 1, None, _encode(self._expected.popleft()), self._attempt
         )
 
     def _verify_stored_snapshot(self, stored: StoredEvent) -> None:
@@ -369,7 +399,7 @@ class _Replay:
             if body is None and fault is None:
                 continue
             self._compared += 1
-            if fault is None and body != encode_state(self._state):
+            if fault is None and body != encode_state(self.state):
                 fault = "it differs from the state computed from the log"
             if fault is not None:
                 self._bad.append(BadSnapshot(position, fault))

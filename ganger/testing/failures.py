@@ -9,17 +9,15 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final
 
-from ganger.domain.describing.event_summaries import summarize_event
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.events import Event, GroupAttempted, PodAdded
 from ganger.replay.replay import ArchivedLog, ReplaySource, StoredLog
+from ganger.replay.steps import LogView, Step, fold_steps
 from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
+from ganger.tables.step_rows import format_steps
 from ganger.testing.differences import Difference
-from ganger.testing.lines import events_of, manifest_in
+from ganger.testing.lines import initial_state_of
 from ganger.testing.own_plugins import OwnPlugin, unpackaged_plugins_in_log
-from ganger.testing.readable_actions import format_main_fields
 
 FOLDER_VARIABLE: Final = "GANGER_FAILED_LOGS"
 REPLAY: Final = "ganger replay {log}"
@@ -58,25 +56,23 @@ def assert_no_difference(
 
 
 def steps(source: ReplaySource, position: int) -> Iterator[str]:
-    """Yield a heading and one line for each of the last 30 events up to `position`, for failure messages."""
-    events = [each for each in events_of(source) if each.position <= position]
-    if not events:
-        return
-    earlier = len(events) - _MAX_STEPS
-    yield f"The steps, without {count_noun(earlier, 'earlier event')}:" if earlier > 0 else "The steps:"
-    for event in events[-_MAX_STEPS:]:
-        seconds = (event.at - events[0].at) / SECOND
-        yield f"  {event.position:>4} {seconds:>7g}s  {_describe_event(event)}"
-
-
-def _describe_event(event: Event) -> str:
-    match event.payload:
-        case GroupAttempted(entity=entity):
-            return f"{entity.replace('/', ' ', 1)}, {summarize_event(event.payload, entity)}"
-        case PodAdded():
-            return summarize_event(event.payload, "") + format_main_fields(manifest_in(event))
-        case other:
-            return summarize_event(other, "")
+    """Yield a heading, and the last 30 rows of `ganger replay --steps` up to `position`."""
+    events = {each.position: each for each in source.events()}
+    state = initial_state_of(source)
+    found: list[Step] = []
+    faults = []
+    try:
+        for step in fold_steps(state, events.values(), LogView(events.get)):
+            found.append(step)
+            if step.last_position >= position:
+                break
+    except Exception as error:  # noqa: BLE001 - a broken reducer must not hide the failure that it has caused
+        faults.append(f"The steps cannot be read after position {state.position}: {error!r}")
+    if found:
+        earlier = len(found) - _MAX_STEPS
+        yield f"The steps, without {count_noun(earlier, 'earlier step')}:" if earlier > 0 else "The steps:"
+        yield from (f"  {line}" for line in format_steps(found[-_MAX_STEPS:], state.position, None))
+    yield from faults
 
 
 def save_log_to_file(source: ReplaySource) -> Path:

@@ -26,10 +26,10 @@ def with_short_repr(action: Action) -> Action:
 
 
 def _summarize_manifest(manifest: Manifest) -> str:
-    return f"{manifest['kind']} {key_of(manifest).removeprefix('default/')}{format_main_fields(manifest)}"
+    return f"{manifest['kind']} {key_of(manifest).removeprefix('default/')}{_format_main_fields(manifest)}"
 
 
-def format_main_fields(manifest: Manifest) -> str:
+def _format_main_fields(manifest: Manifest) -> str:
     """Summarize a manifest as a suffix such as ` (cpu 2, priorityClassName high)`; may be empty."""
     facts = ", ".join(_main_field_texts(manifest))
     return f" ({facts})" if facts else ""
