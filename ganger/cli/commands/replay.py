@@ -1,36 +1,137 @@
 """`ganger replay`."""
 
 import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import replace
 from time import monotonic
+from typing import TYPE_CHECKING
 
 import click
 
-from ganger.cli.console import escape_to_one_line, is_terminal, print_json, wrap_for_stream
-from ganger.cli.options import MomentParam, log_file_option, output_option, pass_settings
+from ganger.cli import options
+from ganger.cli.console import current_screen, escape_to_one_line, is_terminal, print_json, wrap_for_stream
+from ganger.cli.options import MomentParam
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note, progress_bar
-from ganger.questions.settings import ObservedCluster, Settings
+from ganger.questions.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
+from ganger.questions.targets import NameQuery, PeriodQuery
+
+if TYPE_CHECKING:
+    from ganger.replay.replay import ReplayResult
+    from ganger.replay.steps import Step
 
 
 @click.command()
+@click.option(
+    "--steps", is_flag=True, help="Print each batch of events, with its effect on queue and quorum."
+)
+@click.option(
+    "--for",
+    "name",
+    metavar="[KIND/]NAME",
+    help="Print only the steps of this job, gang or object, and the steps that had an effect on it.",
+)
+@click.option("-n", "--namespace", metavar="NAME", help="The namespace of --for.")
+@click.option("--since", type=MomentParam(), help="Print only the steps from this position, time or age on.")
+@click.option("--until", type=MomentParam(), help="End at this position, time or age, with its whole batch.")
 @click.option(
     "--against-current",
     is_flag=True,
     help="Also repeat decisions that later or unknown revisions of the rules made.",
 )
-@click.option("--until", type=MomentParam(), help="End at this position, time or age, with its whole batch.")
-@output_option("json")
-@log_file_option("log")
-@pass_settings
-def command(settings: Settings, against_current: bool, until: str | None, output: str | None) -> int:
+@options.output_option("json")
+@options.log_file_option("log")
+@options.pass_settings
+def command(
+    settings: Settings,
+    steps: bool,
+    name: str | None,
+    namespace: str | None,
+    since: str | None,
+    until: str | None,
+    against_current: bool,
+    output: str | None,
+) -> int:
     """Repeat every scheduling decision of a log and compare the results.
 
     LOG is an exported log, or - for standard input. The default is the log in the store, whose snapshots are
-    then checked, too. Exit code 0: all decisions are the same; 1: a decision differs, and the first
-    difference is printed.
+    then checked, too. --for and --since imply --steps, and still compare all decisions. With `-o json`, each
+    step is a line, and the result goes to standard error. Exit code 0: all decisions are the same; 1: a
+    decision differs, and the first difference is printed.
     """
     from ganger.cli.text.replay import replay_result_lines
+
+    if namespace is not None and name is None:
+        raise click.UsageError("--namespace needs --for")
+    has_steps = steps or name is not None or since is not None
+    if has_steps:
+        target = None
+        if name is not None:
+            target = NameQuery((name,), namespace or DEFAULT_NAMESPACE, only=namespace is not None)
+        period = PeriodQuery(since, until)
+        result = _replay_with_steps(settings, target, period, output, against_current=against_current)
+    else:
+        result = _replay_with_progress(settings, until, against_current=against_current)
+    lines = map(escape_to_one_line, replay_result_lines(result))
+    if output != "json":
+        print("\n".join(wrap_for_stream(line, sys.stdout, hang=4) for line in lines))
+    elif has_steps:
+        for line in lines:
+            print_note(line)
+    else:
+        print_json(result)
+    return 0 if result.same else 1
+
+
+def _replay_with_steps(
+    settings: Settings,
+    target: NameQuery | None,
+    period: PeriodQuery,
+    output: str | None,
+    *,
+    against_current: bool,
+) -> "ReplayResult":
+    from ganger.cli.source.backends import open_for_reading
+    from ganger.questions.archives import rereadable_path
+    from ganger.questions.replaying import start_replay
+    from ganger.replay.replay import ArchivedLog, snapshot_store_of
+
+    with ExitStack() as opened:
+        if settings.file is not None:
+            file = opened.enter_context(rereadable_path(settings.file))
+            ArchivedLog(file).beginning()  # raises unless the file is a log
+            settings = replace(settings, observed=ObservedCluster((file,)))
+        cluster = opened.enter_context(open_for_reading(settings))
+        snapshots = snapshot_store_of(cluster.log) if settings.file is None else None
+        replay, steps = start_replay(
+            cluster, target, period, against_current=against_current, snapshots=snapshots
+        )
+        _print_steps(steps, cluster.position, output)
+        return replay.result()
+
+
+def _print_steps(steps: "Iterator[Step]", last_position: int, output: str | None) -> None:
+    import msgspec
+
+    from ganger.tables.step_rows import format_steps
+    from ganger.tables.unsafe_characters import escape_unsafe_characters
+
+    screen = current_screen()
+    lines: Iterator[str]
+    if output == "json":
+        lines = (escape_unsafe_characters(msgspec.json.encode(step).decode()) for step in steps)
+    else:
+        lines = format_steps(steps, last_position, None if screen.is_pipe else screen.width)
+    is_empty = True
+    for line in lines:
+        print(line)
+        is_empty = False
+    if is_empty:
+        print_note("No steps found.")
+
+
+def _replay_with_progress(settings: Settings, until: str | None, *, against_current: bool) -> "ReplayResult":
     from ganger.questions.open_cluster import open_log
     from ganger.replay.replay import ArchivedLog, StoredLog, replay, snapshot_store_of
 
@@ -58,16 +159,7 @@ def command(settings: Settings, against_current: bool, until: str | None, output
     if is_terminal(sys.stderr):
         seconds = monotonic() - started
         print_note(f"{result.events} events in {seconds:.1f} s, {result.events / seconds:,.0f} a second")
-    if output == "json":
-        print_json(result)
-    else:
-        print(
-            "\n".join(
-                wrap_for_stream(escape_to_one_line(line), sys.stdout, hang=4)
-                for line in replay_result_lines(result)
-            )
-        )
-    return 0 if result.same else 1
+    return result
 
 
 def _resolve_end(settings: Settings, until: str | None) -> int | None:

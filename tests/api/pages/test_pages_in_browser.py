@@ -52,6 +52,8 @@ PAGES = [
     f"/clusters/{CHANGED}/ui/changes?all=true",
     f"/clusters/{CHANGED}/ui/changes/30",
     f"/clusters/{CHANGED}/ui/log/30",
+    f"/clusters/{TREE}/ui/log",
+    f"/clusters/{CHANGED}/ui/log?before=20",
 ]
 WAITING = PAGES[5]
 
