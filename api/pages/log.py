@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import partial
+from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
@@ -13,7 +14,7 @@ from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, QuestionPageRou
 from ganger.api.pages.links import ROOT
 from ganger.api.tenants.answers import make_visibility_predicate, visible_event
 from ganger.api.url_parameters import check_not_future, state_as_of
-from ganger.replay.steps import LogView, Step, batch_start, fold_steps
+from ganger.replay.steps import MODEL_NOTE, LogView, Step, batch_start, fold_steps
 from ganger.store.log import EventLog
 
 STEPS_PER_PAGE: Final = 50
@@ -75,7 +76,7 @@ def log(
         begin=begin,
         first=start + 1,
         last=rows[-1].last if rows else start,
-        is_foreign=state.is_observe_only,
+        note=MODEL_NOTE if state.is_observe_only else None,
     )
 
 
@@ -94,5 +95,7 @@ def _is_full(steps: int, events: int) -> bool:
 
 
 def _row_of(step: Step) -> _Row:
-    subjects = [each.subject for each in step.effects[:_LINKED_EFFECTS]]
+    # Pods can wait for a group that never existed, which has no page.
+    with_pages = (each.subject for each in step.effects if each.quorum or each.subject.startswith("Pod/"))
+    subjects = list(islice(with_pages, _LINKED_EFFECTS))
     return _Row(step.position, step.last_position, step.time, step.happened, step.effect_lines, subjects)

@@ -25,6 +25,7 @@ from ganger.api.pages.key_figures import (
 )
 from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED_KINDS, list_gangs, list_pods, paginate_members
+from ganger.api.pages.manifest import find_manifest
 from ganger.api.pages.node_map import render_map_part
 from ganger.api.pages.nodes import NodesQuery, nodes_page
 from ganger.api.pages.paging import validate_sort
@@ -51,7 +52,6 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import nearest_name
-from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.history import HistoryEntry, stored_events_of, to_history_entries
 from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase, pod_set_progress_of
@@ -220,7 +220,7 @@ def _render_job_page(request: Request, served: ServedCluster, named: Ref, query:
         page = PageFrame(request, cluster, query.at, state, now)
         page.enable_live_updates(WHOLE_CLUSTER)
         job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
-        manifest = _find_manifest(cluster, state, now, job) if isinstance(job, Ref) else None
+        manifest = find_manifest(cluster, state, now, job) if isinstance(job, Ref) else None
     if not isinstance(job, Ref):
         return _render_object_page(request, served, job[0].kind, job[0].key, query)
     query.configure_page(page, job.subject)
@@ -237,7 +237,7 @@ def _render_job_page(request: Request, served: ServedCluster, named: Ref, query:
         subject=explanation.object.subject,
         has_object=find_kind(explanation.object.kind) is not None,
         answer=explanation,
-        **_manifest_values(request, cluster, job.subject, manifest),
+        manifest=manifest,
     )
 
     def search_remedies() -> dict[str, object]:
@@ -279,7 +279,7 @@ def _render_object_page(
         progress = pod_set_progress_of(state, subject)
         is_node = kind is NODE and key in state.node_records
         labels = sorted(state.nodes.facts(key).labels.items()) if is_node else []
-        manifest = _find_manifest(cluster, state, now, Ref.parse(subject))
+        manifest = find_manifest(cluster, state, now, Ref.parse(subject))
     query.configure_page(page, subject)
     sees, position = make_visibility_predicate(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
@@ -298,7 +298,7 @@ def _render_object_page(
         members=members,
         labels=labels,
         **history,
-        **_manifest_values(request, cluster, subject, manifest),
+        manifest=manifest,
         **_job_size_and_headline_figures(cluster, explanation, progress, page.position),
     )
     question = HelpQuestion(kind, key, None if at is None else page.moment)
@@ -326,7 +326,7 @@ def _render_history_page(
     with state_as_of(served.cluster, query.at) as (state, now):
         page = PageFrame(request, served.cluster, query.at, state, now)
         page.enable_live_updates(WHOLE_CLUSTER)
-        manifest = _find_manifest(served.cluster, state, now, Ref.parse(subject))
+        manifest = find_manifest(served.cluster, state, now, Ref.parse(subject))
     query.configure_page(page, subject)
     history = _history_values(served.cluster, kind, key, after=query.after, until=page.position)
     return page.render(
@@ -335,26 +335,8 @@ def _render_history_page(
         subject=subject,
         level=None,
         **history,
-        **_manifest_values(request, served.cluster, subject, manifest),
+        manifest=manifest,
     )
-
-
-def _find_manifest(cluster: Cluster, state: State, now: int, ref: Ref) -> dict[str, Any] | None:
-    """Return an object as `ganger get` prints it, or as it was recorded; None if it does not exist."""
-    if (kind := find_kind(ref.kind)) is not None:
-        return cluster.get_object(kind, ref.key, state, now)
-    for name, objects in sorted(state.read_objects.items()):
-        if ref.kind in (name, name.partition(".")[0]) and ref.key in objects:
-            return objects[ref.key].manifest
-    return None
-
-
-def _manifest_values(
-    request: Request, cluster: Cluster, subject: str, manifest: dict[str, Any] | None
-) -> dict[str, object]:
-    """Return the values of `manifest.html`. The object's history gives the user the same fields."""
-    is_visible = make_visibility_predicate(request)(subject)
-    return {"manifest": manifest if is_visible else None, "is_trimmed": cluster.state.observed is not None}
 
 
 def _history_values(cluster: Cluster, kind: Kind, key: str, *, after: int, until: int) -> dict[str, Any]:

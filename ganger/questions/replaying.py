@@ -6,9 +6,10 @@ from ganger.history.excerpt import Excerpt
 from ganger.questions.errors import CannotDo, InvalidOption
 from ganger.questions.local_questions import LocalQuestions
 from ganger.questions.moments import parse_moment_option
+from ganger.questions.notes import print_note
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.replay.replay import Replay, StoredLog
-from ganger.replay.steps import Family, Step, replay_steps
+from ganger.replay.steps import MODEL_NOTE, Family, Step, replay_steps
 from ganger.store.snapshots import Snapshots
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
@@ -43,5 +44,7 @@ def start_replay(
         family = Family(
             Excerpt(cluster, LocalQuestions(cluster)._resolve_history_target(target, end)).require_existing()
         )
+    if cluster.state.is_observe_only:
+        print_note(MODEL_NOTE)
     replay = Replay(StoredLog(cluster.log), snapshots=snapshots, against_current=against_current, until=end)
     return replay, replay_steps(replay, cluster.log, after=after, family=family)

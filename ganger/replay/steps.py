@@ -30,6 +30,10 @@ from ganger.store.log import EventLog
 
 Check: TypeAlias = Literal["same", "skipped", "differs"]
 
+MODEL_NOTE: Final = (
+    "Another scheduler runs this cluster. The effects are those on ganger's model of its queue."
+)
+
 _REMARKS: Final = {"same": "same", "skipped": "not decided again", "differs": "differs"}
 """The words for each Check. Of several decisions in a batch, the last in this order counts."""
 

@@ -119,7 +119,9 @@ def test_window_has_the_steps_of_the_whole_log(ganger, save):
     ("damage", "last"),
     [
         pytest.param(lambda lines: edited(lines, 5, outcome="error"), (5, 5), id="another outcome"),
-        pytest.param(lambda lines: edited(lines, 8, node="x"), (7, 9), id="another node"),
+        pytest.param(
+            lambda lines: [*lines[:7], lines[7].replace(b'w"', b'x"'), lines[8]], (7, 9), id="another node"
+        ),
         pytest.param(lambda lines: lines[:8], (7, 8), id="a missing binding"),
     ],
 )

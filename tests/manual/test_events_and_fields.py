@@ -16,6 +16,7 @@ from ganger.domain.log.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
 from ganger.history.history import HistoryEntry
 from ganger.plan.job_sets import GoalRun
 from ganger.plan.plan import CapacityPlan, GoalRecordedWaits
+from ganger.replay.steps import Step
 from ganger.report.totals import CAUSE_COLUMNS, GROUPINGS, report_columns
 from ganger.store.retention.sizes import StoreSize
 from support.manual.markdown import REFERENCE, table, with_generated
@@ -37,7 +38,7 @@ ANSWERS = {
     "timeline": ["Timeline"],
     "diff": ["StateDifference"],
     "disagreements": ["DisagreementList"],
-    "replay": ["ReplayResult"],
+    "replay": ["ReplayResult", "Step"],
     "get": ["Object", "ObjectList"],
     "reproduce": [],
     "config show": ["Configuration"],
@@ -45,7 +46,7 @@ ANSWERS = {
     "db size": ["StoreSize"],
 }
 """The structs of each command's section."""
-WITHOUT_A_ROUTE = (HistoryEntry, CapacityPlan, GoalRun, GoalRecordedWaits, StoreSize, Verification)
+WITHOUT_A_ROUTE = (HistoryEntry, CapacityPlan, GoalRun, GoalRecordedWaits, StoreSize, Verification, Step)
 BASES = {"Explanation": "Brief", "GoalRun": "RunFigures", "GoalRecordedWaits": "RecordedWaits"}
 
 

@@ -58,7 +58,7 @@ def _free_port() -> str:
         return str(free.getsockname()[1])
 
 
-@pytest.mark.parametrize("line", SHOWN, ids=lambda line: line.split()[2])
+@pytest.mark.parametrize("line", SHOWN, ids=lambda line: line.partition("ganger ")[2].split()[0])
 def test_readme_output_blocks_match_actual_command_output(
     line: str, tmp_path: Path, venv: Path, golden_block: GoldenBlock
 ) -> None:

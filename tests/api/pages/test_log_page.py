@@ -1,17 +1,23 @@
 """The page Log has the rows of `replay --steps`. An object's page has its manifest."""
 
 import html
+import json
 import re
 
 import pytest
+import yaml
 
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
 from ganger.replay.steps import LogView, fold_steps
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.testing.manifests import group_with_pods
 from support.objects.build import node
 from support.objects.two_tenants import secrets_of, simulate
 from support.pages.html_pages import Page
+from support.paths import REPO
 from support.running.tokens import bearer, require_tokens
 
 pytestmark = pytest.mark.slow
@@ -93,3 +99,18 @@ def test_manifest_is_that_of_the_moment_of_the_page(api):
     cluster.delete([(NODE, "n")])
     assert "pool: old" in Page(api.client.get("/ui/nodes/n?at=1").text).text
     assert "Manifest" not in Page(api.client.get("/ui/nodes/n").text).text
+
+
+def test_manifests_of_a_job_and_its_workload_are_those_of_the_cluster(api):
+    dump = REPO / "examples/clusters/kueue-lent.json"
+    cluster = api.served.cluster
+    with open_file_source(dump, dump.name, ReadTally()) as source:
+        write_sources_to_log(cluster, cluster.clock, [source])
+    for kind, plural in (("Job", "jobs"), ("Workload", "podgroups"), ("LocalQueue", "localqueues")):
+        saved = next(each for each in json.loads(dump.read_text())["items"] if each["kind"] == kind)
+        page = api.client.get(
+            "/ui/namespaces/{namespace}/{0}/{name}".format(plural, **saved["metadata"])
+        ).text
+        shown = yaml.safe_load(html.unescape(re.search(r'(?s)class="manifest".*?>(.*?)</pre>', page)[1]))
+        assert (shown["kind"], shown["metadata"]["name"]) == (kind, saved["metadata"]["name"])
+        assert shown.keys() <= saved.keys()
