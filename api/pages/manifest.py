@@ -24,7 +24,7 @@ class ShownManifest(NamedTuple):
 def find_manifest(cluster: Cluster, state: State, now: int, ref: Ref) -> ShownManifest | None:
     """Return an object as `ganger get` prints it, or as it was recorded; None if it does not exist."""
     kind = find_kind(ref.kind)
-    stored = kind and cluster.get_object(kind, ref.key, state, now)
+    stored = None if kind is None else cluster.get_object(kind, ref.key, state, now)
     is_stand_in = stored is not None and kind is POD_GROUP and state.groups[ref.key].foreign
     if stored is not None and not is_stand_in:
         return ShownManifest(ref.subject, stored, "" if state.observed is None else _TRIMMED)

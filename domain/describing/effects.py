@@ -170,9 +170,9 @@ class EffectReader:
         entity = self._state.queue.entities.get(subject)
         group = self._state.group_of(subject) if _is_group(subject) else None
         return _Reading(
-            entry=entity and self._read_entry(entity),
+            entry=None if entity is None else self._read_entry(entity),
             binding=self._binding[subject],
-            quorum=group and read_quorum(self._state, group),
+            quorum=None if group is None else read_quorum(self._state, group),
         )
 
     def _read_entry(self, entity: Entity) -> _Entry:
@@ -193,7 +193,7 @@ class EffectReader:
             text=_describe_change(subject, before, after, is_root=len(lineage_of(self._state, subject)) == 1),
             queue=after.entry and self._build_queue_entry(subject, after.entry),
             binding=after.binding,
-            quorum=after.quorum and QuorumAfter(**msgspec.structs.asdict(after.quorum)),
+            quorum=None if after.quorum is None else QuorumAfter(**msgspec.structs.asdict(after.quorum)),
         )
 
     def _build_queue_entry(self, subject: str, entry: _Entry) -> QueueAfter:

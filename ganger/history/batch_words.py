@@ -144,7 +144,8 @@ class BatchWords:
             case _:
                 return None
 
-    def _describe_update(self, update: ev.Updated | ev.PodUpdated) -> _Words:
+    def _describe_update(self, update: ev.Payload) -> _Words:
+        assert isinstance(update, ev.Updated | ev.PodUpdated)
         kind = ev.kind_of(update)
         subject = f"{kind}/{update.key}"
         record = record_of(self._state, kind, update.key)
@@ -171,7 +172,7 @@ class BatchWords:
         known = self._state.read_objects.get(seen.kind, {}).get(seen.key)
         if known is not None and known.uid != seen.uid:
             known = None
-        earlier = known and self._payload_at(known.revision)
+        earlier = None if known is None else self._payload_at(known.revision)
         if earlier is not None:
             describer.describe(earlier, stored)
         change = describer.describe(seen, stored, _changed_fields(earlier, seen))

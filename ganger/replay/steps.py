@@ -34,8 +34,8 @@ MODEL_NOTE: Final = (
     "Another scheduler runs this cluster. The effects are those on ganger's model of its queue."
 )
 
-_REMARKS: Final = {"same": "same", "skipped": "not decided again", "differs": "differs"}
-"""The words for each Check. Of several decisions in a batch, the last in this order counts."""
+_REMARKS: Final[dict[Check, str]] = {"differs": "differs", "skipped": "not decided again", "same": "same"}
+"""The words for each Check. Of several decisions in a batch, the first in this order counts."""
 
 
 class Step(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -169,7 +169,7 @@ class _StepReader:
             last_position=self._state.position,
             time=rfc3339_micro(self._state.at),
             happened=tuple(happened),
-            decision=max(checks.values(), key=list(_REMARKS).index, default=None),
+            decision=next((each for each in _REMARKS if each in checks.values()), None),
             effects=effects,
             effect_lines=describe_effects(effects, own),
         )
