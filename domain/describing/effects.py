@@ -81,7 +81,7 @@ class QuorumAfter(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Whether it has enough members."""
 
 
-class Effect(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class StepEffect(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A group or single Pod whose entry in the queue, or whose quorum, a step has changed."""
 
     subject: str
@@ -139,7 +139,7 @@ class EffectReader:
         for subject in ev.subjects_of_event(payload):
             self._touched.update(lineage_of(self._state, subject))
 
-    def read(self) -> tuple[Effect, ...]:
+    def read(self) -> tuple[StepEffect, ...]:
         """Return the effects since the last call. In a tree, the leaves come first."""
         binding = self._count_binding_pods()
         self._touched.update(subject for subject, _ in binding.items() ^ self._binding.items())
@@ -156,7 +156,7 @@ class EffectReader:
                 effects.append(self._build_effect(subject, before, after))
         return tuple(sorted(effects, key=self._place_in_forest))
 
-    def _place_in_forest(self, effect: Effect) -> tuple[str, int, str]:
+    def _place_in_forest(self, effect: StepEffect) -> tuple[str, int, str]:
         lineage = lineage_of(self._state, effect.subject)
         return lineage[-1], -len(lineage), effect.subject
 
@@ -187,8 +187,8 @@ class EffectReader:
             return _Turn.WOKEN
         return _Turn.PREEMPTING if entity.verdict is LastOutcome.WAITING else _Turn.REFUSED
 
-    def _build_effect(self, subject: str, before: _Reading, after: _Reading) -> Effect:
-        return Effect(
+    def _build_effect(self, subject: str, before: _Reading, after: _Reading) -> StepEffect:
+        return StepEffect(
             subject=subject,
             text=_describe_change(subject, before, after, is_root=len(lineage_of(self._state, subject)) == 1),
             queue=after.entry and self._build_queue_entry(subject, after.entry),
@@ -306,7 +306,7 @@ def format_entity(subject: str) -> str:
     return key if _is_group(subject) else f"{kind} {key}"
 
 
-def describe_effects(effects: Sequence[Effect], always_named: Container[str] = ()) -> tuple[str, ...]:
+def describe_effects(effects: Sequence[StepEffect], always_named: Container[str] = ()) -> tuple[str, ...]:
     """Return a line for each effect, but only one line that counts many equal effects."""
     equal: dict[str, list[str]] = {}
     for effect in effects:

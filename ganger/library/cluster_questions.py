@@ -29,12 +29,12 @@ from ganger.questions.notes import collect_notes
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, Settings
 from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets
 from ganger.worker.cluster import Cluster
-from ganger.worker.listed_cluster import ListedCluster
 
 if TYPE_CHECKING:
     from ganger.history.log_pages import LogPage
     from ganger.history.rejection_items import RejectionCounts, RejectionPage
     from ganger.replay.replay import ReplayResult
+    from ganger.replay.steps import Step
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
     from ganger.whatif.whatif import WhatIf
@@ -275,11 +275,11 @@ class ClusterQuestions(ABC):
 
     def replay(self, *, against_current: bool = False, until: When | None = None) -> ReplayResult:
         """Recompute each logged scheduling decision. The result is `same`, or has the first `divergence`."""
+        from ganger.questions.replaying import require_log
         from ganger.replay.replay import StoredLog, replay, snapshot_store_of
 
         with self._locked_backend() as questions:
-            if isinstance(questions.cluster, ListedCluster):
-                raise CannotDo("a saved or running cluster has no decisions to replay: open a log or a store")
+            require_log(questions.cluster)
             log = questions.cluster.log
             end = parse_moment_option(questions.cluster, to_moment_argument(until, "until"), "until")
             return replay(
@@ -288,6 +288,29 @@ class ClusterQuestions(ABC):
                 against_current=against_current,
                 until=end and end.position,
             )
+
+    def steps(
+        self,
+        name: str | None = None,
+        *,
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+        against_current: bool = False,
+    ) -> list[Step]:
+        """Replay the log, and return each batch in words, with its effect on the queue and the quorums.
+
+        `name` and `since` choose the steps. If a decision differs, its step is the last, and is always there.
+        """
+        from ganger.questions.replaying import start_replay
+
+        if namespace is not None and name is None:
+            raise CannotDo(f"namespace: {namespace!r} needs a name")
+        with self._locked_backend() as questions:
+            target = None if name is None else self._parse_name(name, namespace)
+            period = _parse_period(since, until)
+            _, steps = start_replay(questions.cluster, target, period, against_current=against_current)
+            return list(steps)
 
     @abstractmethod
     def _open_for_question(self) -> AbstractContextManager[Cluster]:
@@ -313,11 +336,13 @@ class ClusterQuestions(ABC):
     def _locked_backend_and_query(
         self, name: str, namespace: str | None
     ) -> Iterator[tuple[LocalQuestions, NameQuery]]:
-        words: tuple[str, ...] = tuple(name.split()) or ("",)
-        target = NameQuery(words, namespace or self._namespace, only=namespace is not None)
-        target = self._prepare_for_name(target)
+        target = self._prepare_for_name(self._parse_name(name, namespace))
         with self._locked_backend() as questions:
             yield questions, target
+
+    def _parse_name(self, name: str, namespace: str | None) -> NameQuery:
+        words = tuple(name.split()) or ("",)
+        return NameQuery(words, namespace or self._namespace, only=namespace is not None)
 
 
 def _validate_choice(name: str, value: object, choices: Iterable[object]) -> None:

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 
 from ganger.history.excerpt import Excerpt
-from ganger.questions.errors import CannotDo, InvalidOption
-from ganger.questions.local_questions import LocalQuestions
-from ganger.questions.moments import parse_moment_option
+from ganger.history.selection import EventSelection, parse_period
+from ganger.questions.errors import CannotDo
+from ganger.questions.moments import parse_moment_option, resolve_local_time
+from ganger.questions.named_objects import resolve_history_target
 from ganger.questions.notes import print_note
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.replay.replay import Replay, StoredLog
@@ -30,20 +31,14 @@ def start_replay(
 ) -> tuple[Replay, Iterator[Step]]:
     """Return a replay and its chosen steps. The replay has its result after the last step."""
     require_log(cluster)
-    since = parse_moment_option(cluster, period.since, "--since", may_precede=True)
-    until = parse_moment_option(cluster, period.until, "--until")
-    end = until and until.position
-    if since is not None and until is not None and since > until:
-        raise InvalidOption("--since", f"{period.since!r} must not be after the end, {period.until!r}")
-    after = 0
-    if since is not None:
-        is_position = str(period.since).isdecimal()
-        after = since.position - 1 if is_position else cluster.log.position_at(since.now - 1)
+    since = resolve_local_time(cluster, period.since, "--since")
+    until = resolve_local_time(cluster, period.until, "--until")
+    after = parse_period(cluster, EventSelection(since=since, until=until)).after
+    last = parse_moment_option(cluster, until, "--until")
+    end = last and last.position
     family = None
     if target is not None:
-        family = Family(
-            Excerpt(cluster, LocalQuestions(cluster)._resolve_history_target(target, end)).require_existing()
-        )
+        family = Family(Excerpt(cluster, resolve_history_target(cluster, target, end)).require_existing())
     if cluster.state.is_observe_only:
         print_note(MODEL_NOTE)
     replay = Replay(StoredLog(cluster.log), snapshots=snapshots, against_current=against_current, until=end)

@@ -12,7 +12,7 @@ from typing import Final, Literal, TypeAlias
 
 import msgspec
 
-from ganger.domain.describing.effects import Effect, EffectReader, describe_effects, lineage_of
+from ganger.domain.describing.effects import EffectReader, StepEffect, describe_effects, lineage_of
 from ganger.domain.findings.phrase import Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
@@ -51,7 +51,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What happened, in lines. Like events share a line."""
     decision: Check | None
     """How its decision came out when it was made again; `skipped` if it was not. None without a decision."""
-    effects: tuple[Effect, ...]
+    effects: tuple[StepEffect, ...]
     """Each group or single Pod whose entry in the queue or whose quorum has changed, the leaves first."""
     effect_lines: tuple[str, ...]
     """The effects in words. Many equal effects share a line."""
@@ -97,17 +97,13 @@ def replay_steps(
 ) -> Iterator[Step]:
     """Run the replay of `log`, and yield the steps that end after a position, and that concern `family`.
 
-    All decisions are compared. A step whose decision differs is the last, also if it is of another job.
+    All decisions are compared. A step whose decision differs is the last, and is never left out.
     """
-    first = batch_start(log, after + 1)
-    reader = None
+    reader = _StepReader(replay.state, LogView(log.get), family, replay)
     events = chain(replay.events(), _rest_of_diverged_batch(replay, log))
-    for start, batch in groupby(events, lambda each: each.batch):
-        if start < first:
-            continue
-        reader = reader or _StepReader(replay.state, LogView(log.get), family, replay)
-        step, is_chosen = reader.read(batch)
-        if is_chosen or step.decision == "differs":
+    for _, batch in groupby(events, lambda each: each.batch):
+        step, is_of_family = reader.read(batch)
+        if (is_of_family and step.last_position > after) or step.decision == "differs":
             yield step
 
 

@@ -129,7 +129,7 @@ def test_differing_decision_is_the_last_step_also_if_another_object_is_chosen(ga
     cluster = MemoryCluster(node("x", cpu="1"), *group_with_pods("bert", 2, [2, 2])).settle()
     cluster.apply([node("w", cpu="4")])
     log = save(damage(lines_of(cluster.settle())[:9]))
-    step = steps(ganger, log, "--for", "node/x")[-1]
+    step = steps(ganger, log, "--for", "node/x", "--since", "8")[-1]
     assert (step["position"], step["lastPosition"], step["decision"]) == (*last, "differs")
     done = ganger("replay", log, "--steps")
     assert done.code == 1
@@ -163,7 +163,7 @@ def test_each_event_of_a_record_is_in_one_step(ganger):
     ("words", "message"),
     [
         (("--for", "podgroup/nothing"), "not found"),
-        (("--since", "9", "--until", "3"), "'9' must not be after the end, '3'"),
+        (("--since", "9", "--until", "3"), "must be at or before until, which is 3"),
         (("--since", "99"), "position 99 is in the future"),
         (("-n", "ml"), "--namespace needs --for"),
     ],

@@ -47,6 +47,7 @@ QUESTIONS = {
     "whatif": lambda cluster, _: cluster.whatif(node("new", gpu=8), at=4).jobs,
     "reproduce": lambda cluster, name: cluster.reproduce(name).dump,
     "replay": lambda cluster, _: cluster.replay(),
+    "steps": lambda cluster, name: cluster.steps(name, since=2),
     "events": lambda cluster, _: [
         (each.position, each.at, each.actor, each.payload) for each in cluster.events
     ],
