@@ -19,7 +19,7 @@ from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
-from ganger.worker import kubelet
+from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers import manager
 from ganger.worker.cycle_worker import count_steps_until_livelock
@@ -106,9 +106,16 @@ class MemoryCluster(MemoryLog):
     def settle(self) -> Self:
         """Let time pass until nothing more would happen. Raises Livelock if the steps do not end."""
         steps = count_steps_until_livelock(self.state)
+        pod_gc = podgc.PodGC(None)
         while True:
             next(steps)
             self.run_kubelet_and_controllers()
+            pods_end_at = pod_gc.next_due(self.state)
+            if pods_end_at is not None and pods_end_at <= self.now:
+                batch = self._new_batch()
+                cause = pod_gc.delete_pods_of_next_node(self.state, batch)
+                self._append_as(podgc.ACTOR, batch.payloads, cause)
+                continue
             self.decide()
             if self.controllers.has_work:
                 continue
@@ -116,6 +123,7 @@ class MemoryCluster(MemoryLog):
                 self.kubelet.next_due(self.state),
                 next_decision_time(self.state, self.now),
                 next_stuck_time(self.state),
+                pods_end_at,
             )
             due = min((moment for moment in moments if moment is not None), default=None)
             if due is None:

@@ -22,7 +22,8 @@ QUARANTINE = 40 * SECOND
 class PodGC:
     """A simulated Pod garbage collector, which deletes the Pods of deleted nodes after a delay."""
 
-    def __init__(self, log: EventLog) -> None:
+    def __init__(self, log: EventLog | None) -> None:
+        """Without a `log`, no event counts as imported."""
         self._log = log
         self._imported: dict[int, bool] = {}
         """Whether an event was imported from another cluster, by its position."""
@@ -43,8 +44,8 @@ class PodGC:
 
     def _missing_nodes(self, state: State) -> dict[str, NodeAbsence]:
         """The missing nodes, except those that were missing in an imported cluster."""
-        if not state.absent:
-            return {}
+        if not state.absent or self._log is None:
+            return state.absent
         positions = (since.position for since in state.absent.values())
         unknown = [position for position in positions if position not in self._imported]
         for stored in self._log.events_at_positions(unknown):

@@ -34,6 +34,7 @@ CHANGES = st.one_of(
         st.builds(node, st.sampled_from(["n0", "n1"]), gpu=st.just(8), unschedulable=st.booleans())
     ).map(Apply),
     st.builds(Delete, st.just("Pod"), st.sampled_from(["default/g-0", "default/h-0"])),
+    st.just(Delete("Node", "n0")),
 )
 
 QUESTIONS = {
@@ -137,6 +138,14 @@ def test_delete_takes_a_kind_and_a_key(cluster):
         cluster.delete("Pod", "default/a")
     with pytest.raises(TypeError, match="key"):
         cluster.delete("Pod")
+
+
+def test_settle_deletes_the_pods_of_a_deleted_node(cluster):
+    cluster.apply([node("n"), pod("a")])
+    cluster.settle().delete("Node", "n")
+    deleted_at = cluster.now
+    assert cluster.settle().stored("Pod", "default/a") is None
+    assert (cluster.events[-1].actor, cluster.now - deleted_at) == ("podgc", 40_000_000)
 
 
 def test_the_released_forms_of_calls_still_work():
