@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
@@ -111,6 +112,7 @@ class _Entry(NamedTuple):
     pods: int
     attempts: int
     due_us: int
+    has_victims: bool
 
 
 class _Reading(NamedTuple):
@@ -178,7 +180,8 @@ class EffectReader:
     def _read_entry(self, entity: Entity) -> _Entry:
         pods = 1 if entity.is_pod else len(self._state.pending_record_of(entity.name).pending)
         wait = entity.gate or self._turn_of(entity)
-        return _Entry(wait, entity.priority, pods, entity.attempts, entity.due_us)
+        has_victims = entity.verdict is LastOutcome.WAITING
+        return _Entry(wait, entity.priority, pods, entity.attempts, entity.due_us, has_victims)
 
     def _turn_of(self, entity: Entity) -> _Turn:
         if entity.verdict is LastOutcome.UNTRIED:
@@ -238,6 +241,8 @@ def _describe_change(subject: str, before: _Reading, after: _Reading, *, is_root
     if after.binding != before.binding:
         clauses.append(f"{count_noun(after.binding, 'Pod') if after.binding else 'no Pod'} left to bind")
     if not clauses and after.entry is not None:
+        if isinstance(after.entry.wait, QueueGate):
+            clauses.append(after.entry.wait.lane)
         clauses.append(f"{count_noun(after.entry.pods, 'Pod')} pending")
     return ", ".join(clauses)
 
@@ -294,6 +299,9 @@ def _queue_clauses(before: _Reading, after: _Reading) -> Iterator[str]:
         yield f"priority {new.priority}"
     if old is not None and (old.wait, old.attempts, old.due_us) == (new.wait, new.attempts, new.due_us):
         return
+    was_tried = old is not None and new.attempts > old.attempts
+    if was_tried and new.has_victims and new.wait is _Turn.WOKEN:  # by its own evictions
+        yield _Turn.PREEMPTING.value
     if isinstance(new.wait, _Turn):
         yield new.wait.value
     elif not _lacks_quorum(new):
@@ -308,21 +316,25 @@ def format_entity(subject: str) -> str:
 
 def describe_effects(effects: Sequence[StepEffect], always_named: Container[str] = ()) -> tuple[str, ...]:
     """Return a line for each effect, but only one line that counts many equal effects."""
-    equal: dict[str, list[str]] = {}
+    by_text: dict[str, list[StepEffect]] = {}
     for effect in effects:
         if effect.subject not in always_named:
-            equal.setdefault(effect.text, []).append(effect.subject)
+            by_text.setdefault(effect.text, []).append(effect)
     lines = []
     for effect in effects:
-        subjects = equal.get(effect.text, [])
-        if effect.subject in always_named or len(subjects) <= _MOST_EQUAL_LINES:
-            lines.append(f"{format_entity(effect.subject)}: {effect.text}")
-        elif effect.subject == subjects[0]:
-            names = first_few(each.partition("/")[2] for each in subjects)
-            lines.append(f"{_count_entities(subjects)} ({names}): {effect.text}")
+        equal = by_text.get(effect.text, [])
+        if effect.subject in always_named or len(equal) <= _MOST_EQUAL_LINES:
+            lines.append(f"{_name_of(effect)}: {effect.text}")
+        elif effect is equal[0]:
+            lines.append(f"{_count_entities(equal)} ({first_few(map(_name_of, equal))}): {effect.text}")
     return tuple(lines)
 
 
-def _count_entities(subjects: Sequence[str]) -> str:
-    counts = Counter("gang" if _is_group(each) else "Pod" for each in subjects)
+def _name_of(effect: StepEffect) -> str:
+    """Return a name that the commands accept. A group that does not exist is found only with its kind."""
+    return format_subject(effect.subject) if effect.quorum is None else format_entity(effect.subject)
+
+
+def _count_entities(effects: Sequence[StepEffect]) -> str:
+    counts = Counter("gang" if _is_group(each.subject) else "Pod" for each in effects)
     return " and ".join(count_noun(count, noun) for noun, count in counts.items())

@@ -12,6 +12,7 @@ from ganger.domain.describing.rejection_reasons import GANG_REJECTED, NO_REASON,
 from ganger.domain.describing.setbacks import describe_rejection_or_pause
 from ganger.domain.devices.allocations import parse_allocation
 from ganger.domain.findings.changes import FieldChange
+from ganger.domain.kube.messages import PREEMPTED, scheduler_in_disruption_text
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few
@@ -83,6 +84,8 @@ def summarize_event(
             told = ": ".join(filter(None, (payload.reason, payload.message)))
             told = told or f"{payload.condition} is {payload.status or 'not set'}"
             author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
+            if payload.reason == PREEMPTED:
+                author = scheduler_in_disruption_text(payload.message) or author
             return f"{author} says{_object_name_suffix(kind, key, subject)}: {told}"
         case ev.ClusterObserved() if payload.schedules:
             return f"ganger decides for the Pods with schedulerName {' or '.join(payload.schedules)}"

@@ -61,6 +61,12 @@ def victim_disruption_text(scheduler: str, kind: str) -> str:
     return f"{scheduler}: preempting to accommodate a higher priority {kind}"
 
 
+def scheduler_in_disruption_text(text: str) -> str | None:
+    """Return the scheduler that has preempted a Pod, which need not be the Pod's own; None if unnamed."""
+    scheduler, colon, _ = text.partition(": ")
+    return scheduler if colon and " " not in scheduler else None
+
+
 def gang_released_text(scheduler: str) -> str:
     """Return the message for a Pod evicted because its gang stays below its minimum (ganger only)."""
     return f"{scheduler}: releasing a gang that stays below its minimum, since another can use its room"

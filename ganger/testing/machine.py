@@ -80,7 +80,9 @@ def _defer_first_error(method: _Method) -> _Method:
         except Exception as error:
             if not self._keeps_errors or isinstance(error, HypothesisException):
                 raise
-            self._first_error = self._first_error or error
+            if self._first_error is None:
+                self._first_error = error
+                self._failed_at = self.cluster.position
 
     return cast(_Method, deferring_wrapper)
 
@@ -108,6 +110,8 @@ class ClusterMachine(RuleBasedStateMachine):
         """What the caller is handling, if anything. Any other error in `teardown` is that of a step."""
         self._keeps_errors = False
         self._first_error: Exception | None = None
+        self._failed_at: int | None = None
+        """The position of the first error. The rules of a subclass go on writing after it."""
         self._rules = RuleCheck()
         self._temporary = ExitStack()
         self.clock = VirtualClock(VIRTUAL_START_US)
@@ -414,8 +418,9 @@ class ClusterMachine(RuleBasedStateMachine):
         """Run the final checks, unless a step has failed: a second error would hide the first."""
         if (error := sys.exception()) is not self._handled:
             if isinstance(error, Exception) and not isinstance(error, DifferenceFound | HypothesisException):
+                end = self.cluster.log.head().position if self._failed_at is None else self._failed_at
                 told = (
-                    *steps(self._log, self.cluster.log.head().position),
+                    *steps(self._log, end),
                     f"The log is in {save_log_to_file(self._log)}.",
                 )
                 error.add_note("\n".join(told))

@@ -89,6 +89,20 @@ def test_many_woken_gangs_are_counted_but_the_chosen_gang_is_named(ganger, save)
     assert "default/f: queued again" in chosen["effectLines"]
 
 
+def test_preempting_gang_waits_for_its_victims(ganger):
+    step = steps(ganger, str(REPO / "examples/incidents/slow-to-end.jsonl"), "--since", "15")[0]
+    assert step["happened"][-1].startswith("2 Pods preempted by prod/chat-serving")
+    assert step["effectLines"] == ["prod/chat-serving: waits for its victims to end, queued again"]
+
+
+def test_printed_name_of_a_missing_group_chooses_its_steps(ganger, save):
+    log = save(one_by_one(pod("a", group="typo")))
+    (step,) = steps(ganger, log)
+    name, _, effect = step["effectLines"][0].partition(": ")
+    assert effect.startswith("incomplete")
+    assert steps(ganger, log, "--for", name) == [step]
+
+
 def test_events_of_one_object_stay_in_order(ganger, save):
     cluster = MemoryCluster(node("a"), node("b", unschedulable=True))
     switches = [("b", False), ("a", True), ("a", False)]

@@ -404,6 +404,24 @@ def test_failure_of_custom_invariant_reports_the_steps_and_saved_log(sqlite_stor
     assert replay(ArchivedLog(note.rpartition("The log is in ")[2].removesuffix("."))).same
 
 
+def test_steps_end_at_the_failure_although_own_rules_go_on(sqlite_store):
+    class Growing(ClusterMachine):
+        @invariant()
+        def nothing_is_bound(self):
+            assert not any(each.node for each in self.state.pods.values())
+
+        def check_invariants(self, *arguments, **options):
+            super().check_invariants(*arguments, **options)
+            if any(each.node for each in self.state.pods.values()):
+                self.cluster.apply([node("too-late")])
+
+    with pytest.raises(AssertionError) as raised:
+        run_machine(sqlite_store, machine=Growing)
+    (note,) = (each for each in raised.value.__notes__ if each.startswith("The steps"))
+    assert " bound to " in note
+    assert "too-late" not in note
+
+
 def test_state_machine_reports_schedulable_pod_that_misses_its_retry(tmp_path, monkeypatch):
     with closing(open_store(tmp_path / "machine.db", create=True)) as store:
         machine = ClusterMachine(store)

@@ -15,7 +15,12 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.stops import StopCause, StopDetail, StopSign
-from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE, PREEMPTED, gang_released_text
+from ganger.domain.kube.messages import (
+    NODE_SHUTDOWN_MESSAGE,
+    PREEMPTED,
+    gang_released_text,
+    scheduler_in_disruption_text,
+)
 from ganger.domain.workloads.reporters.kai import EVICT
 from ganger.domain.workloads.reporters.kubelet import (
     DEADLINE_EXCEEDED,
@@ -65,10 +70,8 @@ def _sign(said: Quoted, cause: StopCause, detail: str = "", named_pod: str = "")
 def parse_disruption_target(said: Quoted) -> StopSign:
     """Parse a true condition DisruptionTarget. `said.by` is the Pod's scheduler, if that is known."""
     if said.reason == PREEMPTED:
-        scheduler, colon, _ = said.message.partition(": ")
-        if colon and " " not in scheduler:
-            said = replace(said, by=scheduler)
-        if said.message == gang_released_text(scheduler):
+        said = replace(said, by=scheduler_in_disruption_text(said.message) or said.by)
+        if said.message == gang_released_text(said.by):
             return _sign(said, StopCause.EVICTED, StopDetail.RELEASED)
         return _sign(said, StopCause.PREEMPTED_BY_SCHEDULER)
     if said.reason == "TerminationByKubelet":

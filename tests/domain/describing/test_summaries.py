@@ -200,6 +200,12 @@ CASES = [
         id="VerdictObserved, of a member",
     ),
     pytest.param(
+        msgspec.structs.replace(refused(POD), reason="PreemptionByScheduler", message="other: preempting"),
+        POD,
+        "other says: PreemptionByScheduler: other: preempting",
+        id="VerdictObserved, preempted by another scheduler",
+    ),
+    pytest.param(
         ev.ClusterObserved(source="watch"),
         "Scheduler",
         "the log begins to follow a cluster",
