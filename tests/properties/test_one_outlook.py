@@ -32,7 +32,8 @@ def listed_outlooks(api):
     listed = api.get(f"{GANGER_V1}/why")["items"]
     outlooks = {each["job"]["name"]: each["outlook"] for each in listed}
     text = Page(api.client.get("/ui").raise_for_status().text).text
-    assert dict(re.findall(r"(j\d+) Job in \w+ \w+ \d+ (waiting|stuck|unknown)", text)) == outlooks
+    row = r"(j\d+) Job in \w+ \w+ \d+ (?:\(\d+ in use, \d+ waiting\) )?(waiting|stuck|unknown)"
+    assert dict(re.findall(row, text)) == outlooks
     scraped = Counter()
     for family in text_string_to_metric_families(api.client.get("/metrics").text):
         for each in family.samples if family.name == "ganger_unstarted_jobs" else ():

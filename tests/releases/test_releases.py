@@ -81,6 +81,16 @@ for _release in ("73a9ef0b", "4db36eea", "85183abc", "360d9650", "a8549076"):
         _ask = _WHY_HELD.format(_group).replace("28", "38")
         CORRECTED.setdefault((_release, _ask), set()).add(".rules.kubernetes")
 
+for _release in ("dd2e532", "a118f3c", *DIFF_LACKED_RECORDED_KINDS, "c5d04ca0", "3c221cf4", "a935f2d5"):
+    # No attempt follows these backoffs, unless the cluster changes.
+    _ask = "--cluster claims why podgroup train -n default --deadline 0 --at 27 -o json"
+    CORRECTED.setdefault((_release, _ask), set()).add(".nextTry")
+    _ask = "--cluster default why podgroup train --level {} --deadline 0 --at 15 -o json"
+    for _level in (1, 3):
+        CORRECTED.setdefault((_release, _ask.format(_level)), set()).add(".nextTry")
+    # The headline names the gang that is in the way, and does not end.
+    CORRECTED.setdefault((_release, _ask.format(0)), set()).add(".findings[].objects")
+
 
 @pytest.fixture
 def ganger(tmp_path, capsys, monkeypatch):

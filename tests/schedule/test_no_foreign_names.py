@@ -95,7 +95,8 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
     headline = answer.findings[0]
     assert headline.code == f"scheduling.{name.split()[0]}"
     # An Event counts today's room, as the field `cause` does.
-    assert cause.startswith((headline.summary, answer.cause.clauses[0]))
+    endless = "; Pod zzteam/zzpod is in the way, and does not end (restartPolicy: Always)"
+    assert cause.startswith((headline.summary.removesuffix(endless), answer.cause.clauses[0]))
     conditions = cluster.state.pods["default/g-0"].condition, cluster.state.groups["default/g"].condition
     assert "zz" not in f"{cause} {conditions}"
     assert "zz" in headline.text or "in another" not in cause  # an administrator reads the names

@@ -205,6 +205,8 @@ def _texts_to_show(told: object) -> Iterator[str]:
                 continue  # the page says "then it waits"
             if name == "cause" and "ranSeconds" in told:
                 continue  # the code of a stop, whose text says it
+            if name == "headline":
+                each = each.partition(": ")[2]  # the title has the name and the state
             is_in_parts = name == "text" and told.keys() >= {"summary", "clauses"}
             if name not in LEFT_OUT and not is_in_parts and not (name == "message" and "children" in told):
                 yield from _texts_to_show(each)
