@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.worker.cycle_worker import Worker
@@ -67,6 +68,7 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):
         assert (cause["code"], cause["status"]) == (with_outlook["code"], with_outlook["status"])
         assert cause["summary"] in with_outlook["summary"]
+        with_outlook["clauses"].remove(*RESTART_POLICY_ADVICE)  # a wait that is over needs no advice
         for clause, longer in zip(cause["clauses"], with_outlook["clauses"], strict=True):
             assert longer.startswith(clause)
     assert page["next"] is None

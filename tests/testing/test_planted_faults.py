@@ -170,7 +170,7 @@ def test_clock_read_in_reducer_is_detected_at_its_event_even_for_deleted_pod(mon
     _, first, second = failure.difference.unequal
     assert first < second
     assert all(
-        str(each) in str(failure) for each in (first, second, "Node n5 created", "Pod default/a created")
+        str(each) in str(failure) for each in (first, second, "6 Nodes created", "Pod default/a created")
     )
     everywhere("clock_in_the_reducer(operator.setitem)")
     assert "pods['default/a'].created_us" in output_of(failure)

@@ -33,4 +33,5 @@ class StagedFailures(FailingCluster):
     def run(self, seconds, until=lambda: False):
         """Let so many seconds pass, but stop as soon as `until` is true."""
         self.run_until(self.objects.now + seconds * SECOND, until)
+        self.world.commit(())  # the recorder's heartbeat, without which answers end at the last event
         return self

@@ -658,7 +658,7 @@ def test_explanation_json_has_documented_field_names() -> None:
 def test_level_0_trims_explanation_and_level_4_is_rejected() -> None:
     told = analysis_of(refused(), GROUP)
     assert explanation_at_level(told, 1) is told
-    brief = {"object", "at", "verdict", "summary", "note", "job", "started", "findings"}
+    brief = {"headline", "object", "at", "verdict", "summary", "note", "job", "started", "findings"}
     assert set(msgspec.to_builtins(explanation_at_level(told, 0))) == brief
     with pytest.raises(ValueError, match="level: Invalid value: 4"):
         explanation_at_level(told, 4)
