@@ -107,7 +107,9 @@ def test_output_of_store_commands_fits_narrow_screens(at_width, width):
 @pytest.mark.parametrize("command", [f"queue {INCIDENT}", f"report {LENT}"], ids=["queue", "report"])
 def test_narrow_table_names_its_omitted_columns_and_a_pipe_gets_all(ganger, at_width, command):
     def headers(text):
-        return re.split(r"  +", text.splitlines()[0])
+        first, second, *_ = text.splitlines()
+        has_header_below = re.fullmatch(r"    [A-Z ]+", second)
+        return re.split(r"  +", first + second if has_header_below else first)
 
     every = headers(ganger(*command.split()).out)
     narrow = at_width(80, *command.split())
