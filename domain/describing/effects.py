@@ -310,8 +310,7 @@ def _queue_clauses(before: _Reading, after: _Reading) -> Iterator[str]:
 
 def format_entity(subject: str) -> str:
     """Return `ml/bert` for a group, and `Pod ml/eval` for a single Pod."""
-    kind, _, key = subject.partition("/")
-    return key if _is_group(subject) else f"{kind} {key}"
+    return subject.partition("/")[2] if _is_group(subject) else format_subject(subject)
 
 
 def describe_effects(effects: Sequence[StepEffect], always_named: Container[str] = ()) -> tuple[str, ...]:

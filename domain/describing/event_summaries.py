@@ -80,13 +80,7 @@ def summarize_event(
         case ev.PodPlaced(node=node):
             return _prefix_object_name("Pod", payload.pod, subject, f"bound to {node}")
         case ev.VerdictObserved():
-            kind, _, key = payload.subject.partition("/")
-            told = ": ".join(filter(None, (payload.reason, payload.message)))
-            told = told or f"{payload.condition} is {payload.status or 'not set'}"
-            author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
-            if payload.reason == PREEMPTED:
-                author = scheduler_in_disruption_text(payload.message) or author
-            return f"{author} says{_object_name_suffix(kind, key, subject)}: {told}"
+            return _describe_verdict(payload, subject)
         case ev.ClusterObserved() if payload.schedules:
             return f"ganger decides for the Pods with schedulerName {' or '.join(payload.schedules)}"
         case ev.ClusterObserved() if payload.minor:
@@ -107,6 +101,20 @@ def summarize_event(
             return _prefix_object_name(
                 ev.kind_of(payload), payload.key, subject, _describe_object_change(payload, changed)
             )
+
+
+def _describe_verdict(verdict: ev.VerdictObserved, subject: str) -> str:
+    kind, _, key = verdict.subject.partition("/")
+    text = ": ".join(filter(None, (verdict.reason, verdict.message)))
+    text = text or f"{verdict.condition} is {verdict.status or 'not set'}"
+    return f"{_author_of(verdict)} says{_object_name_suffix(kind, key, subject)}: {text}"
+
+
+def _author_of(verdict: ev.VerdictObserved) -> str:
+    """Return the component that has set a condition. By default, that is the object's own scheduler."""
+    if verdict.reason == PREEMPTED:
+        return scheduler_in_disruption_text(verdict.message) or verdict.scheduler
+    return _DISRUPTED_BY.get(verdict.reason, verdict.scheduler)
 
 
 def _describe_observed_event_or_object(payload: ev.ObjectObserved | ev.ObjectGone, subject: str) -> str:

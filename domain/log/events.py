@@ -95,7 +95,7 @@ def subjects_of_event(payload: Payload) -> tuple[str, ...]:
             return (CLUSTER,)
         case ObjectObserved() | ObjectGone():
             about = payload.about if isinstance(payload, ObjectObserved) else ()
-            return tuple(sorted({f"{payload.kind.partition('.')[0]}/{payload.key}", *about}))
+            return tuple(sorted({subject_of_read_object(payload), *about}))
         case VerdictObserved(group=str(group)):
             return tuple(sorted({payload.subject, f"PodGroup/{group}"}))
         case VerdictObserved():
@@ -107,6 +107,11 @@ def subjects_of_event(payload: Payload) -> tuple[str, ...]:
             return (f"ResourceClaim/{payload.claim}",)
         case _:
             return (f"{kind_of(payload)}/{payload.key}",)
+
+
+def subject_of_read_object(payload: ObjectObserved | ObjectGone) -> str:
+    """Return the subject of the event's object, whose kind has no API group: `Job/ml/train`."""
+    return f"{payload.kind.partition('.')[0]}/{payload.key}"
 
 
 def _pod_subjects(pod: str, group: str | None, node: str | None) -> tuple[str, ...]:

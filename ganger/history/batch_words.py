@@ -140,7 +140,7 @@ class BatchWords:
             case ev.ObjectObserved():
                 return self._describe_read_object(stored, payload)
             case ev.ObjectGone():
-                return _words_of(payload, _ref_of(payload).subject, "deleted")
+                return _words_of(payload, ev.subject_of_read_object(payload), "deleted")
             case _:
                 return None
 
@@ -167,7 +167,7 @@ class BatchWords:
         return _Words(subject, text, f"are {phase}" if is_phase else "")
 
     def _describe_read_object(self, stored: StoredEvent, seen: ev.ObjectObserved) -> _Words:
-        ref = _ref_of(seen)
+        ref = Ref.parse(ev.subject_of_read_object(seen))
         describer = ObservedChangeDescriber("")
         known = self._state.read_objects.get(seen.kind, {}).get(seen.key)
         if known is not None and known.uid != seen.uid:
@@ -188,7 +188,7 @@ class BatchWords:
 
     def _describe_report(self, stored: StoredEvent, report: ev.ObjectObserved | ev.ObjectGone) -> _Words:
         """Describe a Kubernetes Event or a Pod's status as a quote about its object."""
-        ref = _ref_of(report)
+        ref = Ref.parse(ev.subject_of_read_object(report))
         about = Ref("Pod", ref.namespace, ref.name)
         if report.kind == "Event":
             if isinstance(report, ev.ObjectObserved):
@@ -215,10 +215,6 @@ class BatchWords:
 def _words_of(payload: ev.Payload, subject: str, many: str = "", to_nodes: str = "") -> _Words:
     has_node = getattr(payload, "node", None) is not None
     return _Words(subject, summarize_event(payload, subject), many, to_nodes if has_node else "")
-
-
-def _ref_of(payload: ev.ObjectObserved | ev.ObjectGone) -> Ref:
-    return Ref.parse(f"{payload.kind.partition('.')[0]}/{payload.key}")
 
 
 def _changed_fields(

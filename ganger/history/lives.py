@@ -139,5 +139,5 @@ def _subject_of(
     payload: ev.Added | ev.PodAdded | ev.ObjectObserved | ev.Deleted | ev.PodDeleted | ev.ObjectGone,
 ) -> str:
     if isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
-        return f"{payload.kind.partition('.')[0]}/{payload.key}"
+        return ev.subject_of_read_object(payload)
     return f"{ev.kind_of(payload)}/{payload.key}"

@@ -18,7 +18,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Audience, Phrase, Ref, join_phrases, refs_in
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted
+from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted, subject_of_read_object
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -282,7 +282,7 @@ class ObservedChangeDescriber:
             self._deleted_uids.add(payload.uid)
         if not isinstance(payload, ObjectObserved | ObjectGone):
             return None
-        ref = Ref.parse(f"{payload.kind.partition('.')[0]}/{payload.key}")
+        ref = Ref.parse(subject_of_read_object(payload))
         if isinstance(payload, ObjectGone):
             turn = (
                 LifecycleChange.ENDED
@@ -333,7 +333,7 @@ class ObservedChangeDescriber:
         if fields:
             changed = ObservedChange(describe_fields(seen.kind, fields))
         if (reader := self._declared.reader_at(position, seen.kind)) is None:
-            is_asked = f"{seen.kind.partition('.')[0]}/{seen.key}" == self._asked.subject
+            is_asked = subject_of_read_object(seen) == self._asked.subject
             is_first = is_asked and fields is None and find_kind(self._asked.kind) is None
             return ObservedChange(_describe_first_version(manifest)) if is_first else changed
         try:

@@ -372,7 +372,7 @@ def _logged_objects(events: Iterable[ev.Event]) -> dict[str, _LoggedObject]:
             case ev.Added():
                 subject = f"{ev.kind_of(payload)}/{payload.key}"
             case ev.ObjectObserved() if payload.kind not in (KUBE_EVENT.name, POD_STATUS.name):
-                subject = f"{payload.kind.partition('.')[0]}/{payload.key}"
+                subject = ev.subject_of_read_object(payload)
             case ev.PodUpdated(key=key) if uid := newest.get(f"Pod/{key}"):
                 objects[uid] = _with_new_group_and_owner(objects[uid], payload)
                 continue

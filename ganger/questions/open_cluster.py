@@ -6,6 +6,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from ganger.domain.errors import GangerError
+from ganger.history.times.present import is_imported_record
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_note, progress_bar, warn
 from ganger.questions.settings import Settings
@@ -31,7 +32,7 @@ def open_stored_cluster(
         cluster.refresh_if_empty()
         if cluster.state.position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
-        if cluster.state.observed is not None and cluster.log.last_recorder_commit_time() is None:
+        if is_imported_record(cluster):
             cluster.clock = VirtualClock(cluster.state.at)  # an imported cluster's clock is at its last event
         yield cluster
         _print_cluster_notes(cluster)

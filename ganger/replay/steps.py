@@ -28,14 +28,18 @@ from ganger.replay.replay import NextEvent, Replay
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 
-Check: TypeAlias = Literal["same", "skipped", "differs"]
+Comparison: TypeAlias = Literal["same", "skipped", "differs"]
 
 MODEL_NOTE: Final = (
     "Another scheduler runs this cluster. The effects are those on ganger's model of its queue."
 )
 
-_REMARKS: Final[dict[Check, str]] = {"differs": "differs", "skipped": "not decided again", "same": "same"}
-"""The words for each Check. Of several decisions in a batch, the first in this order counts."""
+_REMARKS: Final[dict[Comparison, str]] = {
+    "differs": "differs",
+    "skipped": "not decided again",
+    "same": "same",
+}
+"""The words for each Comparison. Of several decisions in a batch, the first in this order counts."""
 
 
 class Step(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -49,7 +53,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """When the batch was appended, in RFC 3339."""
     happened: tuple[str, ...]
     """What happened, in lines. Like events share a line."""
-    decision: Check | None
+    decision: Comparison | None
     """How its decision came out when it was made again; `skipped` if it was not. None without a decision."""
     effects: tuple[StepEffect, ...]
     """Each group or single Pod whose entry in the queue or whose quorum has changed, the leaves first."""
@@ -174,11 +178,11 @@ class _StepReader:
     def _family_among(self, subjects: Iterable[str]) -> set[str]:
         return set() if self._family is None else self._family.members_among(self._state, subjects)
 
-    def _check_decisions(self, words: BatchWords, first: int) -> dict[int, Check]:
+    def _check_decisions(self, words: BatchWords, first: int) -> dict[int, Comparison]:
         """Return how each decision of the batch that began at `first` came out, by its position."""
         if self._replay is None:
             return {}
-        checks: dict[int, Check] = {}
+        checks: dict[int, Comparison] = {}
         divergence = self._replay.divergence
         for position, decision in words.decisions.items():
             was_reached = divergence is None or position < divergence.attempt
