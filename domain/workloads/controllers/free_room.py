@@ -30,6 +30,13 @@ class FreeRoom:
         names = self._usage.names
         return [names[row] for row in np.flatnonzero(node_eligibility(self._usage, pod.spec.shape).allowed)]
 
+    def nodes_with_room(self, pods: Iterable[Pod]) -> list[str]:
+        """Return the nodes that have room for at least one of `pods`."""
+        has_room = np.zeros(len(self._usage), dtype=np.bool_)
+        for fits, _ in self._fit_counts_per_node(_count_by_shape(pods), None):
+            has_room |= fits > 0
+        return [self._usage.names[row] for row in np.flatnonzero(has_room)]
+
     def add_free_amount(self, node: str, resource: str, amount: int) -> None:
         if node in self._rows:
             self._free_per_node(resource)[self._rows[node]] += amount

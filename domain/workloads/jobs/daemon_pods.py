@@ -4,17 +4,16 @@ from collections.abc import Hashable, Iterable
 
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.wanted_pods import controller_of
-from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
-from ganger.domain.workloads.jobs.owners import is_daemon_or_mirror_pod
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 
 
-def daemon_pods_among(pods: Iterable[Pod], manifests_at: ManifestsAt) -> list[Pod]:
+def daemon_pods_among(pods: Iterable[Pod], makers: OwnerLookup) -> list[Pod]:
     """Return the Pods that belong to their nodes. Of Pods with equal labels, only one owner is read."""
     alike: dict[Hashable, list[Pod]] = {}
     for pod in pods:
         if pod.group is None:
             alike.setdefault((pod.namespace, pod.labels or pod.name), []).append(pod)
     candidates = [equal for equal in alike.values() if not controller_of(equal[0])]
-    manifests = manifests_at([equal[0].manifest for equal in candidates])
-    daemons = (equal for equal in candidates if is_daemon_or_mirror_pod(manifests[equal[0].manifest]))
+    owners = (owner for _, owner in makers.pair_with_owners([equal[0] for equal in candidates]))
+    daemons = (equal for equal, owner in zip(candidates, owners, strict=True) if owner.belongs_to_node)
     return [pod for equal in daemons for pod in equal]

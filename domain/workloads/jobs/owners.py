@@ -61,6 +61,8 @@ class OwnerMetadata(NamedTuple):
 
     owners: tuple[OwnerRef, ...]
     labels: tuple[tuple[str, str], ...]
+    belongs_to_node: bool = False
+    """Whether the object is a DaemonSet Pod or a mirror Pod."""
 
     @classmethod
     def from_metadata(cls, metadata: Mapping[str, Any]) -> "OwnerMetadata":
@@ -72,6 +74,7 @@ class OwnerMetadata(NamedTuple):
         return cls(
             tuple(_parse_owner_reference(each) for each in references if each["kind"] != "Node"),
             tuple((key, labels[key]) for key in _JOB_LABELS if key in labels),
+            is_daemon_or_mirror_pod({"metadata": metadata}),
         )
 
     def parent_by_labels(self, owner: OwnerRef) -> OwnerRef | None:

@@ -18,6 +18,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.shortage.demand import demand_of_whole_job
 from ganger.why.checks.shortage.holders import Occupants, with_quota_holders_sorted
 from ganger.why.checks.shortage.record import (
+    depends_on_later_room,
     exceeds_empty_nodes,
     find_kueue_domain_shortage,
     find_shortage,
@@ -56,6 +57,18 @@ def with_holders_of_shortages(case: Case, findings: Sequence[Finding]) -> Sequen
     if not _is_detailed(case):
         return [_with_daemons_counted(case, findings[0]), *findings[1:]]
     occupants = _occupants(case, findings, prospect_of(case, findings))
+    return [with_holders(case, each, occupants) for each in findings]
+
+
+def with_figures_of_headlines(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
+    """Return `findings` with the summaries of `with_holders_of_shortages`, but perhaps without holders.
+
+    Only the copy without running jobs tells the holders of nodes, and most summaries do not need it.
+    """
+    shortages = [each.shortage for each in findings if isinstance(each.shortage, NodeShortage)]
+    if not _is_detailed(case) or any(depends_on_later_room(case, each) for each in shortages):
+        return with_holders_of_shortages(case, findings)
+    occupants = Occupants(case, names_holders=False)
     return [with_holders(case, each, occupants) for each in findings]
 
 

@@ -89,7 +89,7 @@ class Case:
     def daemon_pods(self) -> list[Pod]:
         """The DaemonSet Pods and static Pods of all nodes."""
         return self.cached_for_all_jobs(
-            lambda _: daemon_pods_among(self.state.bound_pods(), self.manifests_at), daemon_pods_among
+            lambda _: daemon_pods_among(self.state.bound_pods(), self.makers), daemon_pods_among
         )
 
     def job_of(self, record: Pod | Group) -> Ref:

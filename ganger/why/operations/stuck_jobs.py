@@ -148,7 +148,7 @@ def _only_went_with_its_nodes(case: Case) -> bool:
     is_on_nodes = all(
         is_pod_running(case, pod) or runs_on_lost_node(case, pod) for pod in filter(is_active, pods)
     )
-    return bool(pods) and is_on_nodes and bool(daemon_pods_among(pods[:1], case.manifests_at))
+    return bool(pods) and is_on_nodes and bool(daemon_pods_among(pods[:1], case.makers))
 
 
 def _first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:

@@ -122,7 +122,7 @@ def _endless_pods_without_owner(case: Case) -> Iterator[Pod]:
     restarting = [pod for pod in case.state.bound_pods() if not (pod.spec.ends or is_system_pod(pod))]
     owned = {pod.key for pod, metadata in case.makers.pair_with_owners(restarting) if metadata.owners}
     endless = [pod for pod in restarting if pod.key not in owned and not pod_will_end(case, pod)]
-    static = {pod.key for pod in daemon_pods_among(endless, case.manifests_at)}
+    static = {pod.key for pod in daemon_pods_among(endless, case.makers)}
     return (pod for pod in endless if pod.key not in static)
 
 

@@ -68,11 +68,12 @@ class Users(NamedTuple):
 
 def users_of_nodes(case: Case) -> Users:
     """Return the jobs with Pods on nodes, but no service that runs."""
-    return case.cached_for_all_jobs(_find_users_of_nodes)
+    return case.cached_for_all_jobs(lambda _: users_among(case, case.state.bound_pods()), users_of_nodes)
 
 
-def _find_users_of_nodes(case: Case) -> Users:
-    pods = (pod for pod in case.state.bound_pods() if pod.deletion is None)
+def users_among(case: Case, bound_pods: Iterable[Pod]) -> Users:
+    """Return those of `users_of_nodes` that own one of `bound_pods`."""
+    pods = (pod for pod in bound_pods if pod.deletion is None)
     users = Users([], [])
     for job in dict.fromkeys(
         running_job_of(case, pod) for pod in pods if pod_will_end(case, pod) or not is_pod_running(case, pod)
@@ -107,14 +108,24 @@ def _find_users_of_quota_alone(case: Case) -> list[Ref]:
 
 def copy_after_running_jobs(case: Case) -> LaterCopy:
     """Return the copy on which the jobs have ended that run now, except those that this job needs."""
+    spared = spared_jobs(case)
+
+    def end_running_jobs(_: Case) -> LaterCopy:
+        return copy_after_jobs(case, [job for job in users_of_nodes(case).ending if job not in spared])
+
+    return case.cached_for_all_jobs(end_running_jobs, (LaterCopy, spared, _scheduler_with_policy(case)))
+
+
+def _scheduler_with_policy(case: Case) -> str:
+    """Return the name of the job's scheduler if that has published a policy, or else an empty name."""
     scheduler = next((pod.spec.scheduler for pod in case.job.pending), "")
-    if not published_policy_events(case.state, scheduler):
-        scheduler = ""
-    spared = frozenset(
+    return scheduler if published_policy_events(case.state, scheduler) else ""
+
+
+def spared_jobs(case: Case) -> frozenset[Ref]:
+    """Return the running jobs that this job needs, and that therefore stay on its copies."""
+    return frozenset(
         (*_own_running_job(case), *jobs_required_by_affinity(case), *case.cached(jobs_required_for_quorum))
-    )
-    return case.cached_for_all_jobs(
-        lambda _: _end_running_jobs(case, spared, scheduler), (LaterCopy, spared, scheduler)
     )
 
 
@@ -187,11 +198,13 @@ def jobs_selected_by_affinity(case: Case) -> list[Ref]:
     return list(dict.fromkeys(running_job_of(case, pod) for pod in near))
 
 
-def _end_running_jobs(case: Case, spared: Collection[Ref], scheduler: str) -> LaterCopy:
-    state, trial = case.state, case.trial().with_published_policy(scheduler)
+def copy_after_jobs(case: Case, running_jobs: Iterable[Ref]) -> LaterCopy:
+    """Return a new copy on which `running_jobs` have ended, and deletions and evictions are complete."""
+    state = case.state
+    trial = case.trial().with_published_policy(_scheduler_with_policy(case))
     leaving = (pod for pod in state.bound_pods() if pod.deletion is not None)
     trial.remove_pods(pod for pod in leaving if not is_termination_overdue(state, pod, case.now))
-    others = [case.for_other_job(job) for job in users_of_nodes(case).ending if job not in spared]
+    others = [case.for_other_job(job) for job in running_jobs]
     _end_pods(trial, (pod for other in others if _has_pods_to_come(other) for pod in other.job.bound))
     _end_jobs(trial, [other for other in others if not _has_pods_to_come(other)])
     _complete_evictions(case, trial)

@@ -3,6 +3,8 @@
 A job that is refused or lacks quota is checked again on a copy of the cluster, on which the running jobs have
 ended. Services and stalled jobs stay. A job that uses nodes or quota, but has not started, ends there only
 if it passes the same test. No step depends on a deadline or on the level of detail.
+
+A small copy is tried first. It can only show that the job waits, and gives the same answer at a lower cost.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -34,6 +36,7 @@ from ganger.why.outlook.later_copies import (
     users_of_nodes,
     users_of_quota_alone,
 )
+from ganger.why.outlook.small_copy import small_copy_for
 
 _NOT_WAITING: Final = frozenset(
     (
@@ -104,7 +107,7 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
         return Prospect(Outlook.UNKNOWN)
     if not main.needs_test_of_waiting:
         return _prospect_of_lasting_cause(main, findings)
-    found = _test_on_copies(case, findings, main)
+    found = _test_on_small_copy(case, findings, main) or _test_on_copies(case, findings, main)
     if found.outlook is Outlook.STUCK and not is_certain(main, findings):
         return found._replace(outlook=Outlook.UNKNOWN)
     return found
@@ -135,6 +138,20 @@ def _prospect_of_lasting_cause(cause: Finding, findings: Sequence[Finding]) -> P
 
 
 # The test on copies
+
+
+def _test_on_small_copy(case: Case, findings: Sequence[Finding], main: Finding) -> Prospect | None:
+    """Return the prospect of a job that starts after the end of a few jobs; None if that is not shown.
+
+    Only the first job of a State is tested so. For many jobs, the full copy that they share is cheaper.
+    """
+    if main.stage is not Stage.SCHEDULING or case.shared is not None:
+        return None
+    first_job = case.cached_for_all_jobs(lambda _: case.ref, _test_on_small_copy)
+    if first_job != case.ref or (copy := small_copy_for(case)) is None:
+        return None
+    prospect = prospect_on(copy.case_of(case), findings)
+    return prospect if prospect.outlook is Outlook.WAITING else None
 
 
 def _test_on_copies(case: Case, findings: Sequence[Finding], main: Finding) -> Prospect:

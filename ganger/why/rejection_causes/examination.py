@@ -22,7 +22,7 @@ from ganger.history.rejection_items import RejectionCause
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.answer.concluding import main_detail_of, shown_findings_and_prospect
-from ganger.why.answer.outlook import with_holders_of_shortages
+from ganger.why.answer.outlook import with_figures_of_headlines
 from ganger.why.bounded_store import BoundedStore
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -171,7 +171,7 @@ def _examine(cases: PastCases, gang: str, position: int) -> Examination:
 
 
 def _headline_of(case: Case) -> tuple[Finding, Outlook | None]:
-    findings, prospect = shown_findings_and_prospect(case, with_holders_of_shortages(case, findings_of(case)))
+    findings, prospect = shown_findings_and_prospect(case, with_figures_of_headlines(case, findings_of(case)))
     return next(iter(findings), _NO_CAUSE), None if prospect is None else prospect.outlook
 
 

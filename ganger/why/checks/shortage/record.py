@@ -80,6 +80,14 @@ def find_shortage(
     return replace(shortage, runs_in_turn=max(case.job.wanted or 0, len(case.job.pods)) > 1)
 
 
+def depends_on_later_room(case: Case, shortage: NodeShortage) -> bool:
+    """Whether the room after the end of other jobs decides which domain or group `shortage` is about."""
+    if shortage.topology:
+        return True
+    waiting = _waiting_pods(case)
+    return waiting is not None and len(demands_of_entity(case, waiting.state, waiting.entity)) > 1
+
+
 def find_kueue_domain_shortage(
     case: Case, horizon: Horizon, occupants: Occupants | None = None
 ) -> NodeShortage | None:

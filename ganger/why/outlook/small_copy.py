@@ -1,0 +1,77 @@
+"""A copy of a cluster on which only a few jobs have ended: enough, by a count, for one job to get its nodes.
+
+The full copy ends these jobs, too, and more room does a job no harm. So a job that starts here also starts
+there, and the other running jobs need no examination. If the job does not start here, nothing is proven.
+
+Further ends can harm some jobs, which therefore get no small copy. A Pod can lose the Pods that its affinity
+needs, or the balance that its spread constraint needs. Kueue can choose another flavor, which has no nodes.
+"""
+
+from collections.abc import Collection, Iterator
+from itertools import islice
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.free_room import FreeRoom
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.outlook.later_copies import LaterCopy, copy_after_jobs, spared_jobs, users_among
+
+
+def small_copy_for(case: Case) -> LaterCopy | None:
+    """Return a copy without the jobs on as many usable nodes as the job lacks Pods; None if it is no use."""
+    job = case.job
+    if not job.pending or _may_suffer_from_further_ends(case):
+        return None
+    lacking = _count_lacking_pods(case)
+    spared = spared_jobs(case)
+    ended = _ending_jobs_among(case, job.bound, spared)  # their end changes the job itself
+    for jobs in islice(_ending_jobs_by_usable_node(case, spared), lacking):
+        ended += jobs
+    ended = list(dict.fromkeys(ended))
+    room = FreeRoom(case.state)
+    room.subtract_pods(_bound_pods_of(case, ended), times=-1)
+    if room.count_fitting_pods(job.pending) < lacking:
+        return None
+    return copy_after_jobs(case, ended)
+
+
+def _may_suffer_from_further_ends(case: Case) -> bool:
+    queued = queued_workload(case)
+    if queued is not None and not queued.has_reservation:
+        return True
+    if case.job.missing:  # the rules of these Pods are not known yet
+        return True
+    tried_together = () if case.unit is None else case.unit.pods
+    return any(map(_needs_other_pods, (*case.job.pods, *tried_together)))
+
+
+def _needs_other_pods(pod: Pod) -> bool:
+    terms = pod.spec.peer.terms
+    return bool(pod.spec.shape.spread or (terms and terms.affinity))
+
+
+def _count_lacking_pods(case: Case) -> int:
+    job = case.job
+    if job.pods_need_each_other is None:
+        return 1
+    if not job.needed:
+        return len(job.pending)
+    return max(job.needed - len(job.bound), 1)
+
+
+def _ending_jobs_by_usable_node(case: Case, spared: Collection[Ref]) -> Iterator[list[Ref]]:
+    """Yield the ending jobs of each node that has such jobs, and that a waiting Pod could use if empty."""
+    empty_nodes = FreeRoom(case.state, is_empty=True)
+    pods_by_node = case.state.bound_pods_by_node()
+    for node in empty_nodes.nodes_with_room(case.job.pending):
+        if jobs := _ending_jobs_among(case, pods_by_node.get(node, ()), spared):
+            yield jobs
+
+
+def _ending_jobs_among(case: Case, pods: Collection[Pod], spared: Collection[Ref]) -> list[Ref]:
+    return [job for job in users_among(case, pods).ending if job not in spared]
+
+
+def _bound_pods_of(case: Case, jobs: Collection[Ref]) -> Iterator[Pod]:
+    return (pod for job in jobs for pod in case.for_other_job(job).job.bound)
