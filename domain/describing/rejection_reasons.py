@@ -6,9 +6,8 @@ other reason shows that some node has passed them.
 """
 
 import re
-from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
-from typing import Final, NamedTuple
+from typing import Final
 
 from ganger.domain.kube.messages import NEEDED_MEMBER, NO_NODES, NO_PLACEMENTS, UNSCHEDULABLE
 from ganger.domain.log.events import Advised, GroupAttempted, ShapeFinding
@@ -84,7 +83,7 @@ _DETAILS: Final = re.compile(
 
 _REASON_SEPARATOR: Final = re.compile(r", (?=\d+ )")
 _SENTENCE_END: Final = re.compile(r"\.+(?:\s|$)")
-_TRIED_NODES: Final = re.compile(r"0/(\d+) nodes")
+
 
 _NUMBER_OR_NAME: Final = re.compile(r"[\d-]")
 """A word with one of these is taken for a number or a name."""
@@ -163,30 +162,6 @@ def attempt_likeness(attempt: GroupAttempted) -> Hashable:
 def general_words(text: str) -> frozenset[str]:
     """Return the words of a text, without numbers and names."""
     return frozenset(word for word in text.split() if not _NUMBER_OR_NAME.search(word))
-
-
-class UsableNodes(NamedTuple):
-    """How many nodes pass the selectors and taints. If this changes, the cause of a wait may have changed.
-
-    If no node passes, only `ruled_out` can show a change: the number of nodes for each of these filters.
-    """
-
-    number: int
-    ruled_out: frozenset[tuple[str, int]]
-
-
-def count_usable_nodes(message: str) -> UsableNodes | None:
-    """Return None if the message does not count nodes."""
-    tried = _TRIED_NODES.search(message)
-    if tried is None:
-        return None
-    counts = parse_reason_counts(to_kube_scheduler_format(message))
-    ruled_out = Counter[str]()
-    for count, text in counts:
-        if (reason := _countable_text(text)) in _SELECTORS_AND_TAINTS:
-            ruled_out[reason] += int(count or 0)
-    usable = int(tried[1]) - ruled_out.total()
-    return UsableNodes(usable, frozenset(() if usable else ruled_out.items()))
 
 
 def to_kube_scheduler_format(message: str) -> str:

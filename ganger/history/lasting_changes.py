@@ -97,7 +97,7 @@ def read_changes(week: RecentVersions, namespace: str | None) -> LoggedChanges:
     """Return the changes inside a namespace; for "" inside all, and for None of the cluster-wide objects."""
     prefix = f"{namespace}/" if namespace else ""
     if namespace is None:
-        versions = chain(week.of_nodes(), _object_versions(week, None), _configurations(week))
+        versions = _cluster_wide_versions(week)
     else:
         versions = chain(_object_versions(week, prefix), _gang_versions(week, prefix))
     objects: dict[tuple[str, str], _ObjectChanges] = defaultdict(lambda: _ObjectChanges(week))
@@ -111,6 +111,35 @@ def read_changes(week: RecentVersions, namespace: str | None) -> LoggedChanges:
         lasting += (each for each in deletions if each.taken_back is None)
         histories += ([each] for each in deletions)
     return LoggedChanges(lasting, lambda: chain.from_iterable(map(_made_changes, histories)))
+
+
+def read_single_changes(period: RecentVersions, namespace: str | None) -> Iterator[Change]:
+    """Yield how each version differs from the last, in a namespace, or for None of the cluster-wide objects.
+
+    Nothing is joined or taken back, so a change is the same in each period. Gangs are left out.
+    """
+    if namespace is None:
+        versions = _cluster_wide_versions(period)
+    else:
+        versions = _object_versions(period, f"{namespace}/")
+        yield from _deletions_of_claims(period, f"{namespace}/")
+    manifests: dict[tuple[str, str], Manifest | None] = {}
+    for version in versions:
+        before = manifests.get((version.kind, version.key))
+        manifests[version.kind, version.key] = version.manifest
+        if version.event.position <= period.after:
+            continue
+        if version.manifest is None:
+            yield _change(Action.DELETED, version, before)
+        elif before is None:
+            yield _change(Action.CREATED, version, version.manifest)
+        else:
+            for field in changed_fields(version.kind, before, version.manifest):
+                yield _change(Action.UPDATED, version, before, field)
+
+
+def _cluster_wide_versions(week: RecentVersions) -> Iterator[Version]:
+    return chain(week.of_nodes(), _object_versions(week, None), _configurations(week))
 
 
 def _object_versions(week: RecentVersions, prefix: str | None) -> Iterator[Version]:
@@ -148,7 +177,7 @@ def _gang_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
 
 def _configurations(week: RecentVersions) -> Iterator[Version]:
     """Yield the scheduler's configurations. Only a simulated cluster has one before the first is logged."""
-    logged = week.log.history("Scheduler", until=week.state.position)
+    logged = week.log.history("Scheduler", until=week.until)
     events = [EVENT_READER.decode_event(each.type, each.line) for each in logged]
     if events and events[0].position > 1 and week.state.observed is None:
         events.insert(0, Event(0, 0, SchedulerConfigured()))

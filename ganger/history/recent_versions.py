@@ -40,16 +40,28 @@ class RecentVersions:
 
     `since` is the time at which the week begins, or a longer period if it is given. `begins` is the time from
     which the log covers it. `stop` is called for each event, and raises an error to end the reading.
+    With `positions`, the versions are read there instead.
     """
 
     def __init__(
-        self, log: EventLog, state: State, now: int, stop: Callable[[], None], since: int | None = None
+        self,
+        log: EventLog,
+        state: State,
+        now: int,
+        stop: Callable[[], None],
+        since: int | None = None,
+        *,
+        positions: range | None = None,
     ) -> None:
         self.log = log
         self.state = state
         self.stop = stop
         self.since = now - WEEK_US if since is None else since
         self.after = min(log.position_at(self.since), state.position)
+        self.until = state.position
+        if positions is not None:
+            self.after = positions.start - 1
+            self.until = positions.stop - 1
         start = log.head_before_start()
         first_events = [] if start.position else log.events_at_positions([1])
         self.begins = max(self.since, first_events[0].at if first_events else start.at)
@@ -70,7 +82,7 @@ class RecentVersions:
         """Yield the versions of each object that has one in the week, in order, after its last older one."""
         key_by_subject = {f"{kind.partition('.')[0]}/{key}": key for key in keys}
         events = self.log.events_with_their_subject(
-            sorted(key_by_subject), after=self.after, until=self.state.position
+            sorted(key_by_subject), after=self.after, until=self.until
         )
         seen: set[str] = set()
         for subject, stored in events:
@@ -85,7 +97,7 @@ class RecentVersions:
     def of_nodes(self) -> Iterator[Version]:
         """Yield the same as `of_objects` for all nodes, without reading the events of their Pods."""
         by_type = self.log.events_of_type
-        recent = (by_type(each, after=self.after, until=self.state.position) for each in NODE_EVENTS)
+        recent = (by_type(each, after=self.after, until=self.until) for each in NODE_EVENTS)
         versions = list(filter(None, map(self._decode, heapq.merge(*recent))))
         first_payloads = {each.key: each.event.payload for each in reversed(versions)}
         if old_nodes := {key for key, payload in first_payloads.items() if not isinstance(payload, Added)}:

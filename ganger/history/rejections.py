@@ -46,7 +46,6 @@ DEFAULT_DEADLINE_S: Final = 10
 
 LONGEST_SERVER_DEADLINE_S: Final = 50
 
-_FIRST_EXAMINED: Final = 500
 _MOST_EXAMINED: Final = 16_000
 
 WAITING_NOTE: Final = (
@@ -132,7 +131,7 @@ def list_rejections(
     cluster: Cluster, wanted: RejectionFilter, paging: Paging = WHOLE_LIST, examiner: Examiner | None = None
 ) -> RejectionPage:
     """Return a page of rejections. Raises as `find_rejections`."""
-    step = _FIRST_EXAMINED if paging.limit is None else min(paging.limit + 1, _FIRST_EXAMINED)
+    step = None if paging.limit is None else paging.limit + 1
     selected = _with_causes(select_rejections(cluster, wanted, paging), wanted, examiner, step)
     items = tuple(starmap(to_item, islice(selected, paging.limit)))
     has_more = next(selected, None) is not None
@@ -144,11 +143,15 @@ def list_rejections(
 
 
 def _with_causes(
-    rejections: Iterator[LoggedRejection], wanted: RejectionFilter, examiner: Examiner | None, step: int
+    rejections: Iterator[LoggedRejection],
+    wanted: RejectionFilter,
+    examiner: Examiner | None,
+    step: int | None,
 ) -> Iterator[_WithCause]:
     """Yield the rejections that have the wanted cause, or may have it since they were not examined.
 
-    `step` rejections are examined together. The steps grow, since each step reads its gangs' histories.
+    `step` rejections are examined together, the newest first; None stands for all. If a filter by cause needs
+    further steps, they grow, since each step reads its gangs' histories.
     """
     if examiner is None:
         yield from zip(rejections, repeat(UNSET))
@@ -159,7 +162,8 @@ def _with_causes(
             cause = causes.get(rejection.position)
             if cause is None or is_wanted_cause(cause, wanted):
                 yield rejection, cause
-        step = min(2 * step, _MOST_EXAMINED)
+        if step is not None:
+            step = min(2 * step, _MOST_EXAMINED)
 
 
 def count_rejections(
@@ -177,7 +181,7 @@ def count_rejections(
     gangs: Counter[str] = Counter()
     jobs: set[str | None] = set()
     tallies: defaultdict[str, _Tally] = defaultdict(_Tally)
-    for rejection, cause in _with_causes(rejections, wanted, cause_examiner, _FIRST_EXAMINED):
+    for rejection, cause in _with_causes(rejections, wanted, cause_examiner, None):
         job = cause.job if cause else None
         if cause is UNSET and examiner is not None:
             job = examiner.job_of(rejection)

@@ -23,6 +23,7 @@ from ganger.worker.cycle_worker import Worker
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.paths import DATA, REPO
 from support.questions.creating import spec_of, thing
+from support.running.advising import Advising, bound, refused
 from support.running.observed import added, observed
 from support.suite.rounds import rounds
 
@@ -110,6 +111,13 @@ def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed)
         assert cause.position == rejections[0].position
         assert_is_headline(cause, why_at(cluster, gang, cause.position))
 
+    assert_is_same_in_all_pages_and_counts(cluster, items, random)
+
+
+def assert_is_same_in_all_pages_and_counts(cluster, items, random):
+    waits = {}
+    for item in items:
+        waits.setdefault((item.gang, item.cause), []).append(item)
     index = random.randrange(len(items))
     position = items[index].position
     assert ask(cluster, since=str(position), paging=Paging(limit=3)).items == items[index : index + 3]
@@ -124,6 +132,55 @@ def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed)
     rows = WaitExaminer(cluster).newest_waits(RejectionFilter(), before=position, until=cluster.position)
     folded = [(each[-1], len(each), each[0].time) for each in waits.values() if each[-1].position < position]
     assert list(rows) == sorted(folded, key=lambda row: -row[0].position)
+
+
+def record_jobs_without_groups(log, random):
+    """Return a record in which the Pods of two Jobs come and go, while their busy nodes shrink and grow.
+
+    The scheduler's words do not show these operations.
+    """
+
+    def pool_node(pool, cpu):
+        return node(pool, cpu=cpu, labels={"pool": pool})
+
+    def worker(pool, number):
+        manifest = pod(f"job-{pool}-{number}", cpu="4", nodeSelector={"pool": pool}, restartPolicy="Never")
+        owner = {"apiVersion": "batch/v1", "kind": "Job", "name": f"job-{pool}", "uid": pool}
+        manifest["metadata"]["ownerReferences"] = [owner | {"controller": True}]
+        return manifest
+
+    record = Advising(log.store, *(pool_node(pool, "4") for pool in "ab"), stream=log.stream)
+    for pool in "ab":
+        rival = bound(pod(f"rival-{pool}", cpu="2", restartPolicy="Never"), pool)
+        record.see(rival | {"status": {"phase": "Running"}})
+    pending = [worker(pool, number) for pool in "ab" for number in range(2)]
+    for number in range(2, 6):
+        record.see(node(f"other-{number}", labels={"pool": "other"}))
+        pending.append(worker(random.choice("ab"), number))
+        record.see(pending[-1])
+        message = (
+            f"0/{number + 1} nodes are available: 1 Insufficient cpu, "
+            f"{number} node(s) didn't match Pod's node affinity/selector."
+        )
+        record.see(*(refused(each, message) for each in pending), after_us=60 * SECOND)
+        record.write([{"type": "DELETED", "object": pending.pop(random.randrange(len(pending)))}])
+        record.see(pool_node(random.choice("ab"), random.choice("334")))
+    return record.cluster
+
+
+@pytest.mark.slow(ci_one_in=2)
+@settings(max_examples=rounds(1, full=20), phases=[Phase.generate])
+@given(seed=st.integers(0))
+def test_pods_of_a_job_share_a_cause_until_an_operation_changes_it(new_log, seed):
+    random = Random(seed)
+    cluster = record_jobs_without_groups(new_log(), random)
+    items = ask(cluster).items
+    for item in items:
+        answer = why_at(cluster, item.gang, item.position)
+        assert (item.cause.code, item.cause.outlook) == (answer.findings[0].code, answer.outlook)
+    assert find_rejections(cluster, RejectionFilter(), examiner=WaitExaminer(cluster, 3600)).items == items
+    assert len({each.cause for each in items}) < len({(each.gang, each.cause) for each in items})
+    assert_is_same_in_all_pages_and_counts(cluster, items, random)
 
 
 @pytest.mark.slow

@@ -75,6 +75,69 @@ def owned_by(name, manifest):
     return manifest
 
 
+@pytest.fixture
+def examined(monkeypatch):
+    """The positions at which `why` was asked, in order."""
+    positions = []
+    examine = examination._examine
+    monkeypatch.setattr(
+        examination, "_examine", lambda *asked: positions.append(asked[-1]) or examine(*asked)
+    )
+    return positions
+
+
+def reject_worker(record, number, cpu="9"):
+    worker = owned_by("sweep", pod(f"sweep-{number}", cpu=cpu, nodeSelector={"pool": "a"}))
+    record.see(worker)
+    record.see(refused(worker))
+    return worker
+
+
+@pytest.mark.parametrize(
+    ("change", "cpu", "expected"),
+    [
+        pytest.param(node("n2", labels={"pool": "b"}), "9", 1, id="another pool"),
+        pytest.param(node("n1", labels={"pool": "a", "checked": "yes"}), "9", 1, id="an unnamed label"),
+        pytest.param(node("n2", labels={"pool": "a"}), "9", 2, id="its pool"),
+        pytest.param(node("n1", labels={"pool": "b"}), "9", 2, id="its label"),
+        pytest.param(node("n2", labels={"pool": "b"}), "10", 2, id="another shape"),
+    ],
+)
+def test_equal_pods_are_examined_again_only_after_a_turn(sqlite_store, examined, change, cpu, expected):
+    record = Advising(sqlite_store, node("n1", labels={"pool": "a"}))
+    for number in (0, 1):
+        reject_worker(record, number)
+    record.see(change)
+    for number in (2, 3):
+        reject_worker(record, number, cpu)
+
+    assert all(each.cause for each in explained(record.cluster))
+    assert len(examined) == expected
+
+
+def test_newest_rejection_of_a_long_wait_is_examined_first(sqlite_store, examined):
+    record = Advising(sqlite_store)
+    for number in range(3):
+        record.see(node(f"n{number}", labels={"pool": "a"}))
+        reject_worker(record, number)
+
+    items = explained(record.cluster, deadline=3600, unwanted=lambda: bool(examined))
+
+    assert [bool(each.cause) for each in items] == [False, False, True]
+
+
+def test_story_finds_a_cause_that_only_an_operation_shows(sqlite_store):
+    rival = bound(pod("rival", cpu="8", restartPolicy="Never"), "n1") | {"status": {"phase": "Running"}}
+    record = Advising(sqlite_store, node("n1", cpu="16"), rival, pod("big", cpu="9"))
+    record.see(refused(pod("big", cpu="9"), lacks_cpu(1, 1)))
+    record.see(node("n1", cpu="8"))
+    record.see(refused(pod("big", cpu="9"), lacks_cpu(1, 2)), after_us=60 * SECOND)
+
+    story = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/big")))
+
+    assert [each.type for each in story.items].count("VerdictObserved") == 2
+
+
 def test_reused_name_counts_for_each_of_its_jobs(sqlite_store):
     record = Advising(sqlite_store, node("n1"))
     for day in ("monday", "tuesday"):

@@ -1,13 +1,14 @@
 """The jobs that cannot start at the end of a period, or could not at some time in it, with their blame.
 
-A job gets stuck when it begins to wait, or by an operation while it waits. So it is tested soon after each of
-these times, as `why --at` would. Jobs share these moments where they can, since each needs a copy.
+A job is tested soon after each of the times that `reexamination.py` names, as `why --at` would. Jobs share
+these moments where they can, since each needs a copy.
 """
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.changes import Action, Blame, Change, Operation
@@ -15,8 +16,6 @@ from ganger.domain.findings.finding import Outlook, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
 from ganger.domain.workloads.jobs.reader import is_active
@@ -36,6 +35,7 @@ from ganger.why.operations.period import Period
 from ganger.why.operations.victims import HarmSearch, Victim
 from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.question import job_conclusions
+from ganger.why.reexamination import TimeToExamine, needs_of_job, times_to_examine
 from ganger.why.waiting.many_jobs import ManyJobs, is_counted_by_its_jobs
 from ganger.worker.object_views import record_of
 
@@ -88,7 +88,7 @@ class StuckJobs:
             test
             for row in rows
             for begin, end in _waits_of(row, first, period.end.now)
-            for test in _tests_of_wait(row.ref, begin, end, self._recent)
+            for test in self._tests_during(row, begin, end)
             if end < period.end.now or not self._is_explained_from(row.ref, test.latest)
         ]
         cluster = period.end.cluster
@@ -105,6 +105,14 @@ class StuckJobs:
                     )
                 if victim is not None:
                     yield victim
+
+    def _tests_during(self, row: JobRow, begin: int, end: int) -> Iterator[_Test]:
+        """Yield the tests of a wait. While no operation is in effect, there is nothing to blame."""
+        operations = self._recent
+        for time in times_to_examine(begin, end, _own_changes_of(row), operations):
+            in_effect = (each.changes[0].at <= time.begin < (each.taken_back or end) for each in operations)
+            if time.changes or any(in_effect):
+                yield _test_in(time, row.ref)
 
     def _is_explained_from(self, job: Ref, time: int) -> bool:
         """Whether the operations that block a job at the end were complete at `time`."""
@@ -183,22 +191,18 @@ def _waits_of(row: JobRow, first: int, last: int) -> Iterator[tuple[int, int]]:
     return ((begin, end) for begin, end in joined if end - begin > _SHORTEST_WAIT_US)
 
 
-def _tests_of_wait(job: Ref, begin: int, end: int, operations: Sequence[Operation]) -> Iterator[_Test]:
-    if any(each.changes[0].at <= begin < (each.taken_back or end) for each in operations):
-        yield _test_between(job, begin, end)
-    for operation in operations:
-        by_end = defaultdict(list)
-        for change in operation.changes:
-            if begin < change.at < end:
-                by_end[min(change.taken_back or end, end)].append(change)
-        for over, changes in by_end.items():
-            yield _test_between(job, changes[-1].at, over)._replace(changes=changes)
+def _own_changes_of(row: JobRow) -> Iterator[int]:
+    """Yield the times at which a row shows other reasons or another shape: admission, and more GPUs."""
+    if row.admitted is not None:
+        yield row.admitted
+    yield from (later.begin for earlier, later in pairwise(row.waiting) if later.gpus > earlier.gpus)
 
 
-def _test_between(job: Ref, begin: int, end: int) -> _Test:
+def _test_in(time: TimeToExamine, job: Ref) -> _Test:
     """Return a test in the first half of a time. Its end follows the repair, or the deletion of the job."""
-    half = max(end - begin, 0) // 2
-    return _Test(begin + min(half, _LATEST_TEST_US), begin + min(half, _EARLIEST_TEST_US), job)
+    half = max(time.end - time.begin, 0) // 2
+    latest = time.begin + min(half, _LATEST_TEST_US)
+    return _Test(latest, time.begin + min(half, _EARLIEST_TEST_US), job, time.changes)
 
 
 def _by_shared_time(tests: Iterable[_Test]) -> list[tuple[int, list[_Test]]]:
@@ -222,25 +226,5 @@ def _is_needed(test: _Test, case: Case) -> bool:
 
 
 def _may_block(change: Change, case: Case) -> bool:
-    """Return False for the frequent changes that need no test, such as a label that nothing names."""
-    if change.kind != NODE.name:
-        return change.action is Action.GREW or change.ref.namespace in ("", case.ref.namespace)
-    match change.fields[0].path if change.fields else ():
-        case ("metadata", "labels" | "annotations", str(key)):
-            return case.state.has_claims(case.job.pods) or canonical_json(key) in case.cached(_rules_of_job)
-        case _:
-            return change.action is not Action.CREATED
-
-
-def _rules_of_job(case: Case) -> bytes:
-    """Return the JSON of a job's objects, and of the cluster-wide objects that can select nodes for it."""
-    job = case.job
-    records: tuple[Group | Pod, ...] = (*job.groups, *{pod.spec.shape: pod for pod in job.pods}.values())
-    own = [*case.manifests_at([each.manifest for each in records]).values()]
-    own += (part.manifest for part in job.parts if part.manifest)
-    return canonical_json(own) + case.cached_for_all_jobs(_cluster_wide_objects)
-
-
-def _cluster_wide_objects(case: Case) -> bytes:
-    kinds = case.state.read_objects.values()
-    return canonical_json([each.manifest for kind in kinds for key, each in kind.items() if "/" not in key])
+    is_new_node = change.kind == NODE.name and change.action is Action.CREATED
+    return not is_new_node and case.cached(needs_of_job).is_concerned_by(change)

@@ -1,24 +1,24 @@
-"""Divides the rejections of a gang into waits, and gives each rejection the cause of its wait.
+"""Divides the rejections of a job into waits, and gives each rejection the cause of its wait.
 
-A wait ends when a member gets a node, the gang is deleted, or the cause or the outlook changes. As in a
-story, the cause is looked up again only if something suggests a change: the scheduler's words are new, the
-number of usable nodes has changed, or the gang was edited.
+A wait is the rejections of a pending time (`stretches.py`) in a row that have the same cause and outlook. A
+job is followed from the beginning of that time, also if that precedes the period that was asked for. So a
+rejection has the same cause in each page and each period.
 
-A gang is followed from the beginning of its waiting, also if that precedes the period that was asked for. So
-a rejection has the same cause in each page and each period.
+Time may run out, so the newest stretches come first. But a State moves only forward, and an earlier State is
+costly to load. So stretches are examined in batches, each in the order of the log.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Hashable, Iterator, Sequence
-from dataclasses import dataclass, field
-from itertools import islice, takewhile
-from typing import Final, NamedTuple, TypeAlias
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby, islice
+from operator import attrgetter
+from typing import Final, NamedTuple
 
-from ganger.domain.describing.rejection_reasons import attempt_likeness, count_usable_nodes, general_words
+from ganger.domain.describing.rejection_reasons import attempt_likeness, general_words
+from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Audience, always_visible
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log import events as ev
-from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.rejection_items import Rejection, RejectionCause, to_item
 from ganger.history.rejections import (
     Paging,
@@ -28,14 +28,16 @@ from ganger.history.rejections import (
     select_rejections,
 )
 from ganger.history.selection import parse_period
-from ganger.store.chain import StoredEvent
-from ganger.why.rejection_causes.examination import ExaminationCache, PastGangs, deletes_gang, ends_wait
+from ganger.why.reexamination import KnownReasons, RefusalSign
+from ganger.why.rejection_causes.examination import (
+    Examination,
+    ExaminationCache,
+    PastGangs,
+    deletes_gang,
+)
+from ganger.why.rejection_causes.stretches import PendingTimes, Stretch
 from ganger.why.waiting.overview import CheckTimeLimit
 from ganger.worker.cluster import Cluster
-
-_EDITS: Final = frozenset(
-    each.__name__ for each in (ev.PodAdded, ev.PodDeleted, ev.PodGroupUpdated, ev.CompositePodGroupUpdated)
-)
 
 LATE_NOTE: Final = (
     "Some rejections were not examined before the deadline. Allow more time, or ask for a shorter period."
@@ -45,8 +47,7 @@ FORBIDDEN_NOTE: Final = "Some rejections were not examined, since you may not as
 
 _WAITS_AT_ONCE: Final = 26
 
-_Step: TypeAlias = LoggedRejection | StoredEvent
-"""A rejection, or an event that edits the gang or ends its wait."""
+_BATCH_GROWTH: Final = 4
 
 
 class FoldedWait(NamedTuple):
@@ -57,20 +58,17 @@ class FoldedWait(NamedTuple):
     since: str
 
 
-@dataclass
-class _Wait:
-    """The rejections of a gang with one cause. `likenesses` has those that need no further examination."""
+class _Wait(NamedTuple):
+    """The rejections that one gang has in a wait."""
 
     cause: RejectionCause
-    cause_key: Hashable
-    rejections: list[LoggedRejection] = field(default_factory=list)
-    likenesses: set[Hashable] = field(default_factory=set)
+    rejections: list[LoggedRejection]
 
 
-def _likeness(rejection: LoggedRejection) -> Hashable:
+def _sign_of(rejection: LoggedRejection) -> RefusalSign:
     attempt = rejection.attempt
     words = general_words(rejection.message) if attempt is None else attempt_likeness(attempt)
-    return rejection.reasons, words
+    return RefusalSign(rejection.gang, rejection.at, (rejection.reasons, words))
 
 
 class WaitExaminer:
@@ -90,7 +88,6 @@ class WaitExaminer:
         unwanted: Callable[[], bool] = lambda: False,
     ) -> None:
         self._cluster = cluster
-        self._reader = RejectionReader(cluster)
         self._past = PastGangs(cluster, cache or ExaminationCache())
         self._time_limit = CheckTimeLimit(deadline)
         self._sees = sees
@@ -164,72 +161,88 @@ class WaitExaminer:
 
     def _waits_of(self, rejections: Sequence[LoggedRejection], until: int) -> list[_Wait]:
         """Return the waits around `rejections`. A wait also has its later rejections, up to `until`."""
-        positions_by_gang: defaultdict[str, list[int]] = defaultdict(list)
-        for rejection in rejections:
-            positions_by_gang[rejection.gang].append(rejection.position)
-        steps = [
-            (gang, step)
-            for gang, positions in positions_by_gang.items()
-            if self._is_allowed(gang) and self._has_time()
-            for step in self._read_steps(gang, min(positions), max(positions), until)
-        ]
-        steps.sort(key=lambda each: each[1].position)  # so that one State only moves forward
-        waits = list(self._follow_waits(steps))
+        allowed = [each for each in rejections if self._is_allowed(each.gang)]
+        if not allowed:
+            return []
+        allowed.sort(key=attrgetter("position"), reverse=True)
+        times: list[Sequence[Stretch]] = []
+        examinations: dict[int, Examination] = {}
+        for batch in self._in_batches(self._stretches_by_urgency(allowed, until, times)):
+            examinations.update(self._examine(batch))
+        waits = [wait for stretches in times for wait in self._join_into_waits(stretches, examinations)]
         asked = {each.position for each in rejections}
         for wait in waits:
             if any(each.position in asked for each in wait.rejections):
                 self.codes.add(wait.cause.code)
         return waits
 
-    def _read_steps(self, gang: str, first: int, last: int, until: int) -> Iterator[_Step]:
-        """Yield the steps of a gang from `first` to `last`, and beyond these to the nearest ends of waits."""
-        log = self._cluster.log
+    def _stretches_by_urgency(
+        self, newest_first: Sequence[LoggedRejection], until: int, times: list[Sequence[Stretch]]
+    ) -> Iterator[Stretch]:
+        """Yield the stretches of some rejections, and then the other stretches of their pending times.
 
-        def continues(event: StoredEvent) -> bool:
-            return first <= event.position <= last or not ends_wait(gang, event)
+        Each pending time is added to `times` when it is read.
+        """
+        reader = PendingTimes(self._cluster, max(newest_first[0].position, until))
+        by_position: dict[int, Stretch] = {}
+        yielded: set[Stretch] = set()
+        for rejection in newest_first:
+            if rejection.position not in by_position and self._has_time():
+                times.append(reader.stretches_around(rejection))
+                by_position.update((each.position, part) for part in times[-1] for each in part.rejections)
+            stretch = by_position.get(rejection.position)
+            if stretch is not None and stretch not in yielded:
+                yielded.add(stretch)
+                yield stretch
+        yield from (each for stretches in times for each in reversed(stretches) if each not in yielded)
 
-        earlier = log.history(gang, after=log.position_before_start(), until=last, newest_first=True)
-        events = sorted(takewhile(continues, earlier))
-        if until > last:
-            events += takewhile(continues, log.history(gang, after=last, until=until))
-        if not events:  # the log was pruned meanwhile
+    def _in_batches(self, stretches: Iterator[Stretch]) -> Iterator[list[Stretch]]:
+        """Yield growing batches. At the pace of the last batch, each takes at most half of the time left."""
+        before = self._time_limit.seconds_left()
+        if before is None:
+            yield list(stretches)
             return
-        yield from (event for event in events if event.type in _EDITS or ends_wait(gang, event))
-        rejections = self._reader.read_containing(
-            events, events[0].position - 1, events[-1].position, newest_first=False
-        )
-        yield from (each for each in rejections if each.gang == gang)
+        size = 1
+        while batch := list(islice(stretches, size)):
+            yield batch
+            left = self._time_limit.seconds_left() or 0
+            spent = before - left
+            if 2 * spent * _BATCH_GROWTH <= left or spent <= 0:
+                size *= _BATCH_GROWTH
+            else:
+                size = max(1, int(size * left / (2 * spent)))
+            before = left
 
-    def _follow_waits(self, steps: Sequence[tuple[str, _Step]]) -> Iterator[_Wait]:
-        """Yield each wait at its beginning. Its list of rejections is complete after the last step."""
-        open_waits: dict[str, _Wait] = {}
-        for gang, step in steps:
-            wait = open_waits.pop(gang, None)
-            if isinstance(step, StoredEvent):
-                if wait is not None and not ends_wait(gang, step):
-                    wait.likenesses.clear()
-                    open_waits[gang] = wait
-            elif (following := self._wait_of(step, wait)) is not None:
-                following.rejections.append(step)
-                open_waits[gang] = following
-                if following is not wait:
-                    yield following
+    def _examine(self, batch: Iterable[Stretch]) -> Iterator[tuple[int, Examination]]:
+        """Yield the position of each rejection with the examination that explains it, while there is time."""
+        steps = [(each, stretch) for stretch in batch for each in stretch.rejections]
+        steps.sort(key=lambda step: step[0].position)
+        known: defaultdict[Stretch, KnownReasons] = defaultdict(KnownReasons)
+        latest: dict[Stretch, Examination] = {}
+        for rejection, stretch in steps:
+            follows_placement = stretch in latest and rejection.position in stretch.after_placement
+            if follows_placement and latest[stretch].outlook is not Outlook.WAITING:
+                known.pop(stretch, None)  # what kept such Pods from the nodes has ended
+            if not self._may_ask_why(rejection.gang):
+                continue
+            sign = _sign_of(rejection)
+            if not known[stretch].explains(sign):
+                if not self._has_time():
+                    del known[stretch]
+                    continue
+                found = latest[stretch] = self._past.examine(rejection)
+                known[stretch].add(sign, found.cause_key, needs_change=found.needs_change)
+            yield rejection.position, latest[stretch]
 
-    def _wait_of(self, rejection: LoggedRejection, wait: _Wait | None) -> _Wait | None:
-        """Return the open `wait` if the rejection continues it, or a new wait; None after the deadline."""
-        likeness = _likeness(rejection)
-        if wait is not None:
-            if count_usable_nodes(rejection.message) != count_usable_nodes(wait.rejections[-1].message):
-                wait.likenesses.clear()
-            if likeness in wait.likenesses:
-                return wait
-        if not self._has_time():
-            return None
-        examination = self._past.examine(rejection)
-        if wait is None or wait.cause_key != examination.cause_key:
-            wait = _Wait(
-                examination.render_for(Audience(rejection.namespace, self._sees)), examination.cause_key
-            )
-        if examination.needs_change or wait.rejections:  # a cause that may pass by itself must be seen twice
-            wait.likenesses.add(likeness)
-        return wait
+    def _join_into_waits(
+        self, stretches: Iterable[Stretch], examinations: Mapping[int, Examination]
+    ) -> Iterator[_Wait]:
+        """Yield the waits of a pending time. Each has the cause of its first examined rejection."""
+        examined = (each for part in stretches for each in part.rejections if each.position in examinations)
+        for _, in_a_row in groupby(examined, key=lambda each: examinations[each.position].cause_key):
+            rejections = list(in_a_row)
+            first = rejections[0]
+            cause = examinations[first.position].render_for(Audience(first.namespace, self._sees))
+            rejections.sort(key=attrgetter("gang"))
+            for _, of_gang in groupby(rejections, key=attrgetter("gang")):
+                yield _Wait(cause, list(of_gang))

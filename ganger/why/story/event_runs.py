@@ -21,10 +21,7 @@ from ganger.domain.describing.event_summaries import (
     summarize_event,
 )
 from ganger.domain.describing.rejection_reasons import (
-    UsableNodes,
     attempt_likeness,
-    attempt_message,
-    count_usable_nodes,
     general_words,
 )
 from ganger.domain.findings.changes import FieldChange
@@ -237,14 +234,6 @@ class EventRun:
         if self.change is None:
             return self.first.type, general_words(summarize_event(first, ""))
         return self.first.type, general_words(self.change.text), self.change.wants_no_pods
-
-    @property
-    def usable_nodes(self) -> UsableNodes | None:
-        """Return how many nodes pass the selectors and taints in a rejection; None if that is not said."""
-        if self.found is not None:
-            return count_usable_nodes(attempt_message(self.found))
-        first = self.payloads[0]
-        return count_usable_nodes(first.message) if isinstance(first, ev.VerdictObserved) else None
 
     @property
     def _pod_updates(self) -> list[ev.PodUpdated]:

@@ -3,9 +3,8 @@
 from collections import Counter, deque
 from collections.abc import Hashable, Iterable, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
-from ganger.domain.describing.rejection_reasons import UsableNodes
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Blame
 from ganger.domain.findings.codes import Code
@@ -19,6 +18,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.lives.runs import JobLife
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
 from ganger.history.group_origins import GroupOrigins
@@ -33,6 +33,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.checks.shortage.holders import Occupants
 from ganger.why.checks.shortage.record import with_holders
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.reexamination import KnownReasons, RefusalSign, WaitTurns
 from ganger.why.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
 from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
@@ -73,6 +74,14 @@ class PastCases:
         return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
 
 
+class _KnownCause(NamedTuple):
+    """The cause that was found at `position`, and the reasons that it explains."""
+
+    position: int
+    cause: Finding
+    reasons: KnownReasons
+
+
 class PastJob:
     """Looks up what blocked a job at past log positions."""
 
@@ -87,8 +96,8 @@ class PastJob:
         self.titles, self.first_state = GroupOrigins(cluster), cluster.log.position_before_start()
         self._cases = PastCases(cluster)
         self._findings: dict[int, list[Finding]] = {}
-        self._causes: dict[Hashable, Finding | None] = {}
-        self._usable_nodes: dict[Hashable, UsableNodes | None] = {}
+        self._causes: dict[Hashable, _KnownCause] = {}
+        self._turns = self._turns_of(())
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
         self._followed: dict[ObjectLife, FollowedJob] = {}
@@ -155,6 +164,7 @@ class PastJob:
             return [], []
         if events[0].position not in self._steps:
             self._causes, self._moments, kind = {}, set(), excerpt.ref.kind
+            self._turns = self._turns_of(life.events)
             runs = self._runs_of(life, events[0].position)
             if excerpt.kind is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
                 is_cut = (
@@ -166,6 +176,10 @@ class PastJob:
                 steps = [StoryStep(None, [run]) for run in runs]
             self._steps[events[0].position] = runs, steps
         return self._steps[events[0].position]
+
+    def _turns_of(self, events: Sequence[StoredEvent]) -> WaitTurns:
+        last = max((each.position for each in events), default=0)
+        return WaitTurns(self.excerpt.ref.namespace, events, ChangeRanges(self.excerpt.cluster, last))
 
     def _runs_of(self, life: ObjectLife, first: int) -> list[EventRun]:
         excerpt, events, others = self.excerpt, life.events, set[StoredEvent]()
@@ -196,18 +210,25 @@ class PastJob:
         )
 
     def cause_of(self, run: EventRun) -> Finding | None:
-        """Return the finding that blocked the job at these events. It is cached for similar events.
+        """Return the finding that blocked the job at these events, by the rule of `reexamination.py`.
 
-        Nodes can come and go all day, so another number of usable nodes may use only half of the moments.
+        Nodes can come and go all day, so the turns of a wait may use only half of the moments.
         """
-        key = run.similarity_key
-        cause = self._causes.get(key)
-        is_known = cause is not None and cause.needs_change
-        if is_known and self._usable_nodes[key] == run.usable_nodes:
-            return cause
-        if len(self._moments) < (MAX_MOMENTS // 2 if is_known else MAX_MOMENTS):
-            cause = self._causes[key] = self.cause_at(run.settled)
-            self._usable_nodes[key] = run.usable_nodes
+        sign = RefusalSign(run.objects[0][0], run.first.at, run.similarity_key)
+        known = self._causes.get(sign.reasons)
+        if len(self._moments) >= MAX_MOMENTS:
+            return None if known is None else known.cause
+        reasons = KnownReasons() if known is None else known.reasons
+        if known is not None and reasons.explains(sign):
+            follows_turns = known.cause.stage is not Stage.STARTUP and len(self._moments) < MAX_MOMENTS // 2
+            if not (follows_turns and self._turns.has_turn(known.position, run.settled)):
+                return known.cause
+        cause = self.cause_at(run.settled)
+        if cause is None:
+            self._causes.pop(sign.reasons, None)
+        else:
+            reasons.add(sign, key_of_cause(cause), needs_change=cause.needs_change)
+            self._causes[sign.reasons] = _KnownCause(run.settled, cause, reasons)
         return cause
 
     def return_of_node(self, run: EventRun) -> StoredEvent | None:

@@ -64,6 +64,10 @@ class CheckTimeLimit:
         self._seconds, self.refused = seconds, 0
         self._ends: float | None = None
 
+    def seconds_left(self) -> float | None:
+        """Return None if there is no limit."""
+        return self._seconds if self._ends is None else self._ends - time.monotonic()
+
     def allows_another(self) -> bool:
         if self._seconds is None:
             return True

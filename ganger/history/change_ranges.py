@@ -1,0 +1,47 @@
+"""The changes of a cluster between two positions, for many questions about one part of a log."""
+
+from bisect import bisect
+from collections.abc import Iterator
+from operator import attrgetter
+from typing import Final
+
+from ganger.domain.findings.changes import Change
+from ganger.history.lasting_changes import read_single_changes
+from ganger.history.recent_versions import RecentVersions
+from ganger.worker.cluster import Cluster
+
+_FIRST_BLOCK: Final = 2_000
+_POSITION: Final = attrgetter("position")
+
+
+class ChangeRanges:
+    """Reads the log on demand, in blocks that grow with their distance from the position `last`."""
+
+    def __init__(self, cluster: Cluster, last: int) -> None:
+        self._cluster = cluster
+        self._last = last
+        self._blocks: dict[tuple[range, str | None], list[Change]] = {}
+
+    def between(self, after: int, before: int, namespace: str) -> Iterator[Change]:
+        """Yield the changes of cluster-wide objects and of a namespace. Both positions are exclusive."""
+        for block in self._blocks_with(range(after + 1, before)):
+            for scope in (None, namespace):
+                changes = self._read(block, scope)
+                first = bisect(changes, after, key=_POSITION)
+                yield from changes[first : bisect(changes, before - 1, key=_POSITION)]
+
+    def _blocks_with(self, positions: range) -> Iterator[range]:
+        stop = self._last + 1
+        size = _FIRST_BLOCK
+        while positions and stop > positions.start:
+            if stop - size < positions.stop:
+                yield range(max(stop - size, 1), stop)
+            stop -= size
+            size *= 2
+
+    def _read(self, block: range, namespace: str | None) -> list[Change]:
+        if (block, namespace) not in self._blocks:
+            state = self._cluster.state
+            versions = RecentVersions(self._cluster.log, state, state.at, lambda: None, positions=block)
+            self._blocks[block, namespace] = sorted(read_single_changes(versions, namespace), key=_POSITION)
+        return self._blocks[block, namespace]

@@ -1,0 +1,238 @@
+"""Decides when a job's wait is examined again. Stories, rejections and `changes` all follow this rule.
+
+A wait is examined at its beginning. It is examined again only
+
+1. if the shape changes: a Pod is unlike the earlier Pods, a group's members change, or a spec is edited;
+2. if the reasons change. Other figures and names are no other reasons;
+3. after a change of the cluster that concerns the job (`JobNeeds`).
+
+The first and the third are *turns* of the wait. `WaitTurns` finds them without a State, and `KnownReasons`
+applies the second between two turns. `times_to_examine` is for callers that know only the times of a wait.
+"""
+
+from bisect import bisect
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from operator import itemgetter
+from typing import NamedTuple
+
+import msgspec
+
+from ganger.domain.findings.changes import Action, Change, Operation
+from ganger.domain.kube.kinds import NODE
+from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.state.objects import Group, Pod, SchedulingSpec
+from ganger.domain.state.stored_manifests import SpecCache, read_pod
+from ganger.history.change_ranges import ChangeRanges
+from ganger.history.followed_pods import decode_in_order
+from ganger.history.history import MAX_PAUSE_US
+from ganger.store.chain import StoredEvent
+from ganger.why.case.case import Case
+
+
+def pod_likeness(spec: SchedulingSpec) -> Hashable:
+    """Return a key that is equal for Pods which wait for the same thing."""
+    return spec.shape, spec.priority, spec.preemption_policy, spec.scheduler, spec.volumes, spec.entries
+
+
+@dataclass(frozen=True)
+class JobNeeds:
+    """The parts of a cluster on which a job depends.
+
+    `rules` has the JSON of the objects that select its nodes. Without `rules`, or with claims, each label of
+    a node can matter. Without `shapes`, each pool can.
+    """
+
+    namespace: str
+    rules: tuple[bytes, ...] = ()
+    shapes: tuple[PodShape, ...] = ()
+    has_claims: bool = False
+
+    def is_concerned_by(self, change: Change) -> bool:
+        """Return False for other namespaces, other pools of nodes, and labels that nothing names."""
+        if change.kind != NODE.name:
+            return change.action is Action.GREW or change.ref.namespace in ("", self.namespace)
+        match change.fields[0].path if change.fields else ():
+            case ("metadata", "labels" | "annotations", str(key)):
+                name = canonical_json(key)
+                return self.has_claims or not self.rules or any(name in each for each in self.rules)
+            case _ if self.shapes and change.pool:
+                key, _, value = change.pool.partition("=")
+                return any(_may_select(shape, {key: value}) for shape in self.shapes)
+            case _:
+                return True
+
+
+def _may_select(shape: PodShape, labels: Mapping[str, str]) -> bool:
+    """Whether a Pod may select a node of which only some `labels` are known."""
+
+    def may_meet(requirements: Iterable[Requirement]) -> bool:
+        return selects_labels(tuple(each for each in requirements if each.key in labels), labels)
+
+    if not may_meet(equals_requirement(key, value) for key, value in shape.node_selector):
+        return False
+    return shape.required is None or any(may_meet(term.labels) for term in shape.required)
+
+
+def needs_of_job(case: Case) -> JobNeeds:
+    """Return the needs of a job at any stage. They name no shapes, since other Pods may still be created."""
+    job = case.job
+    records: tuple[Group | Pod, ...] = (*job.groups, *{pod.spec.shape: pod for pod in job.pods}.values())
+    own = [*case.manifests_at([each.manifest for each in records]).values()]
+    own += (part.manifest for part in job.parts if part.manifest)
+    rules = canonical_json(own), case.cached_for_all_jobs(_cluster_wide_objects)
+    return JobNeeds(case.ref.namespace, rules, has_claims=case.state.has_claims(job.pods))
+
+
+def _cluster_wide_objects(case: Case) -> bytes:
+    kinds = case.state.read_objects.values()
+    return canonical_json([each.manifest for kind in kinds for key, each in kind.items() if "/" not in key])
+
+
+class WaitTurns:
+    """Finds the turns of a job's waits. `events` are those of the job, its groups and its Pods."""
+
+    def __init__(self, namespace: str, events: Iterable[StoredEvent], changes: ChangeRanges) -> None:
+        self._namespace = namespace
+        self._events = events
+        self._changes = changes
+
+    def has_turn(self, after: int, until: int) -> bool:
+        """Whether an examination at the position `after` is out of date at `until`."""
+        edits = self._edits
+        edited_at, needs = edits[bisect(edits, until, key=itemgetter(0)) - 1]
+        if edited_at > after:
+            return True
+        return any(map(needs.is_concerned_by, self._changes.between(after, until, self._namespace)))
+
+    @cached_property
+    def _edits(self) -> list[tuple[int, JobNeeds]]:
+        """The positions at which the job's shape changed, each with the needs from then on."""
+        shape = _JobShape(self._namespace)
+        edits = [(0, shape.needs)]
+        for event in decode_in_order(self._events):
+            is_edit = shape.apply(event.payload)
+            if is_edit:
+                edits.append((event.position, shape.needs))
+        return edits
+
+
+class _JobShape:
+    """Follows what a job asks for."""
+
+    def __init__(self, namespace: str) -> None:
+        self._pod_specs = SpecCache()
+        self._likenesses: set[Hashable] = set()
+        self._specs: dict[tuple[str, str], object] = {}
+        self._needs = JobNeeds(namespace)
+
+    @property
+    def needs(self) -> JobNeeds:
+        """Without a Pod, the rules are incomplete: a queue can still add selectors."""
+        return self._needs if self._likenesses else JobNeeds(self._needs.namespace)
+
+    def apply(self, payload: ev.Payload) -> bool:
+        """Return True if the event changes the shape."""
+        match payload:
+            case ev.PodAdded():
+                return self._add_pod(payload.object) or payload.group is not None
+            case ev.PodUpdated(object=msgspec.Raw() as manifest):
+                return self._add_pod(manifest)
+            case ev.PodDeleted():
+                return payload.group is not None
+            case ev.Added(object=manifest) | ev.Updated(object=msgspec.Raw() as manifest):
+                return self._set_spec(ev.kind_of(payload), payload.key, manifest)
+            case ev.ObjectObserved():
+                return self._set_spec(payload.kind, payload.key, payload.object)
+            case _:
+                return False
+
+    def _add_pod(self, manifest: msgspec.Raw) -> bool:
+        spec = self._pod_specs.read(read_pod(manifest))
+        if pod_likeness(spec) in self._likenesses:
+            return False
+        self._likenesses.add(pod_likeness(spec))
+        needs = self._needs
+        self._needs = replace(
+            needs,
+            rules=(*needs.rules, bytes(manifest)),
+            shapes=(*needs.shapes, spec.shape),
+            has_claims=needs.has_claims or spec.volumes is not None or bool(spec.entries),
+        )
+        return True
+
+    def _set_spec(self, kind: str, key: str, manifest: msgspec.Raw) -> bool:
+        spec = msgspec.json.decode(manifest).get("spec")
+        if spec == self._specs.get((kind, key)):
+            return False
+        self._specs[kind, key] = spec
+        self._needs = replace(self._needs, rules=(*self._needs.rules, bytes(manifest)))
+        return True
+
+
+class RefusalSign(NamedTuple):
+    """The `subject` was refused at the time `at`. Its `reasons` have no figures or names."""
+
+    subject: str
+    at: int
+    reasons: Hashable
+
+    def is_in_round_of(self, earlier: "RefusalSign") -> bool:
+        """Whether it only says of another Pod what was just said."""
+        is_soon = self.at - earlier.at <= MAX_PAUSE_US
+        return is_soon and self.reasons == earlier.reasons and self.subject != earlier.subject
+
+
+class KnownReasons:
+    """The reasons that the last cause explains, until the next turn.
+
+    A cause that may pass by itself explains only its own round, until it is found a second time.
+    """
+
+    def __init__(self) -> None:
+        self._cause_key: Hashable = None
+        self._examined: RefusalSign | None = None
+        self._reasons: set[Hashable] = set()
+
+    def explains(self, refusal: RefusalSign) -> bool:
+        if self._examined is None:
+            return False
+        return refusal.reasons in self._reasons or refusal.is_in_round_of(self._examined)
+
+    def add(self, examined: RefusalSign, cause_key: Hashable, *, needs_change: bool) -> None:
+        """Note the result of an examination."""
+        is_confirmed = cause_key == self._cause_key
+        if not is_confirmed:
+            self._reasons.clear()
+        if needs_change or is_confirmed:
+            self._reasons.add(examined.reasons)
+        self._cause_key = cause_key
+        self._examined = examined
+
+
+class TimeToExamine(NamedTuple):
+    """A part of a wait. If it begins with `changes`, it is examined only if one concerns the job."""
+
+    begin: int
+    end: int
+    changes: Sequence[Change] = ()
+
+
+def times_to_examine(
+    begin: int, end: int, own_changes: Iterable[int], operations: Iterable[Operation]
+) -> Iterator[TimeToExamine]:
+    """Yield the parts of a wait. `own_changes` are the times at which its shape or its reasons changed."""
+    yield TimeToExamine(begin, end)
+    yield from (TimeToExamine(at, end) for at in own_changes if begin < at < end)
+    for operation in operations:
+        by_end = defaultdict(list)
+        for change in operation.changes:
+            if begin < change.at < end:
+                by_end[min(change.taken_back or end, end)].append(change)
+        for over, changes in by_end.items():
+            yield TimeToExamine(changes[-1].at, over, changes)
