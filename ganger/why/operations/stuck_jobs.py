@@ -109,7 +109,8 @@ class StuckJobs:
     def _tests_during(self, row: JobRow, begin: int, end: int) -> Iterator[_Test]:
         """Yield the tests of a wait. While no operation is in effect, there is nothing to blame."""
         operations = self._recent
-        for time in times_to_examine(begin, end, _own_changes_of(row), operations):
+        own = (at for at in _own_changes_of(row) if begin + _EARLIEST_TEST_US < at < end - _SHORTEST_WAIT_US)
+        for time in times_to_examine(begin, end, own, operations):
             in_effect = (each.changes[0].at <= time.begin < (each.taken_back or end) for each in operations)
             if time.changes or any(in_effect):
                 yield _test_in(time, row.ref)
