@@ -3,7 +3,7 @@
 A right has one of the two forms of RBAC. Source: authorization.k8s.io/v1, SubjectAccessReviewSpec.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeAlias, cast
 
@@ -46,6 +46,11 @@ class PathRight(msgspec.Struct, frozen=True):
 
 
 Right: TypeAlias = ResourceRight | PathRight
+
+
+def job_rights(namespace: str, subresources: Iterable[str]) -> list[Right]:
+    """Return the rights to a job's subresources: those to all Pods, since the response is about its Pods."""
+    return [ResourceRight("get", "pods", namespace, subresource=each) for each in subresources]
 
 
 def list_pods_right(namespace: str = "") -> Right:

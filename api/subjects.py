@@ -1,20 +1,22 @@
 """Reading names of objects in ganger's own routes."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from urllib.parse import quote
 
-from fastapi import Request
+from fastapi import Request, Response
 
-from ganger.api.access import list_pods_right, user_access_of
+from ganger.api.access import job_rights, list_pods_right, user_access_of
 from ganger.api.errors import bad_value_error
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.tenants.name_resolver import TenantNameResolver
 from ganger.api.tenants.names import namespace_of
 from ganger.api.url_parameters import copy_of_state_as_of
 from ganger.domain.errors import BadRequest, NotFound
-from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS
-from ganger.domain.kube.kinds import Kind, kind_named
+from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
+from ganger.domain.kube.kinds import POD_GROUP, Kind, kind_named
 from ganger.domain.state.state import State
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
+from ganger.history.times.moments import Moment
 from ganger.questions.errors import WrongUse
 from ganger.questions.named_objects import NameResolver, Purpose, ResolvedName
 from ganger.questions.targets import NAME_FORMS, NameQuery
@@ -84,6 +86,38 @@ def resolve_parameter(
         return resolver.resolve(NameQuery((text,), namespace or preferred, only=bool(namespace)))
     except WrongUse as error:
         raise bad_value_error("object", text, f"must be {NAME_FORMS}") from error
+
+
+def find_job_for_path(
+    request: Request,
+    cluster: Cluster,
+    named: Ref,
+    purpose: Purpose,
+    at: Moment | None,
+    subresources: Sequence[str],
+) -> ResolvedName | None:
+    """Return the job that stands for the object in a path, if that is a gang without Pods. It can block.
+
+    The result is None for a user who may not get these `subresources` of a job.
+    """
+    if named.kind != POD_GROUP.name:
+        return None
+
+    def load_state() -> State:
+        return copy_of_state_as_of(cluster, None)[0] if at is None else cluster.state_at(at.position)
+
+    resolver = make_name_resolver(request, cluster, purpose, load_state)
+    job = resolver.find_job_for_gang(named.namespace, named.name, None if at is None else at.position)
+    rights = job_rights(named.namespace, subresources)
+    return job if job is not None and all(map(user_access_of(request).has_right, rights)) else None
+
+
+def with_location_of_job(request: Request, response: Response, job: Ref) -> Response:
+    """Name the same route of `job` in Content-Location (RFC 9110 §8.7), relative to the gang's route."""
+    route = request.url.path.rpartition("/")[2]
+    path = quote(f"../../{job.kind.lower()}/{job.name}/{route}")
+    response.headers["Content-Location"] = f"{path}?{request.query_params}".removesuffix("?")
+    return response
 
 
 def make_name_resolver(

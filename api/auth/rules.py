@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 
 from starlette.requests import Request
 
-from ganger.api.access import PathRight, ResourceRight, Right, list_pods_right
+from ganger.api.access import PathRight, ResourceRight, Right, job_rights, list_pods_right
 from ganger.api.kubernetes.reading import ListQuery
 from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
 from ganger.api.subjects import parse_path_kind
@@ -172,15 +172,10 @@ def _queried_namespace_rights(request: Request) -> Iterator[Right]:
 
 
 def _job_or_object_rights(names: Sequence[str], request: Request) -> list[Right]:
-    """Return the rights needed to get subresources, such as `why`, of the job or object in the URL.
-
-    A job requires these rights on all Pods of its namespace, since the response is about its Pods.
-    """
+    """Return the rights needed to get subresources, such as `why`, of the job or object in the URL."""
     if find_kind(request.path_params["kind"]) is not None:
         return _subresource_rights(names, request)
-    return [
-        ResourceRight("get", "pods", request.path_params["namespace"], subresource=each) for each in names
-    ]
+    return job_rights(request.path_params["namespace"], names)
 
 
 def _list_page_rights(request: Request) -> list[Right]:

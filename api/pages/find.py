@@ -104,10 +104,10 @@ def _resolve_whole_name(request: Request, cluster: Cluster, state: State, text: 
     """Return what the command would take for a whole name; None if the page must list what it may mean."""
     resolver = make_name_resolver(request, cluster, Purpose.HISTORY, lambda: state)
     try:
-        named = resolver.resolve(NameQuery((text,), _NO_NAMESPACE, only=False)).ref
+        resolved = resolver.resolve(NameQuery((text,), _NO_NAMESPACE, only=False))
     except (NotFound, Forbidden, WrongUse):
         return None
-    return named if named.name == text.rpartition("/")[2] else None
+    return resolved.ref if resolved.has_whole_name(text.rpartition("/")[2]) else None
 
 
 def _find_creation_within_minute(cluster: Cluster, subject: str, now: int) -> int | None:

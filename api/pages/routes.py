@@ -33,9 +33,9 @@ from ganger.api.pages.slider import render_timeline_part
 from ganger.api.pages.story import render_story_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.would_help import remedies_template_values, render_remedies_part
-from ganger.api.subjects import parse_history_kind, parse_path_kind
+from ganger.api.subjects import find_job_for_path, parse_history_kind, parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
-from ganger.api.url_parameters import copy_of_state_as_of, state_as_of, state_for_user
+from ganger.api.url_parameters import copy_of_state_as_of, parse_moment, state_as_of, state_for_user
 from ganger.domain.describing.figures import VerdictKind, format_subject
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
@@ -53,13 +53,14 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import nearest_name
 from ganger.history.excerpt import Excerpt, ExcerptBound
-from ganger.history.history import HistoryEntry, stored_events_of, to_history_entries
+from ganger.history.history import HistoryEntry, to_history_entries
 from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase, pod_set_progress_of
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import gang_timeline_of
 from ganger.history.updates import earlier_events_in
+from ganger.questions.named_objects import Purpose
 from ganger.store.catalog import stream_names
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
@@ -197,6 +198,10 @@ def one(
     if find_kind(kind) is None:
         return _render_job_page(request, served, Ref(kind, namespace, name), query)
     found = parse_path_kind(kind, namespaced=True)
+    at = None if query.at is None else parse_moment(served.cluster, query.at)
+    named = Ref(found.name, namespace, name)
+    if job := find_job_for_path(request, served.cluster, named, Purpose.WHY, at, ["why", "history", "map"]):
+        return _render_job_page(request, served, job.ref, query, gang=name)
     return _render_object_page(request, served, found, found.key_of(namespace, name), query)
 
 
@@ -210,10 +215,12 @@ def one_cluster_wide(
     return _render_object_page(request, served, parse_path_kind(kind, namespaced=False), name, query)
 
 
-def _render_job_page(request: Request, served: ServedCluster, named: Ref, query: _ObjectQuery) -> Response:
+def _render_job_page(
+    request: Request, served: ServedCluster, named: Ref, query: _ObjectQuery, gang: str = ""
+) -> Response:
     """Render a job's page, or the page of one of its Pods if only those are left.
 
-    The kind in `named` is spelled as in the URL.
+    The kind in `named` is spelled as in the URL. `gang` is the gang without Pods that was asked for.
     """
     cluster, sees = served.cluster, make_visibility_predicate(request)
     with state_as_of(cluster, query.at) as (state, now):
@@ -234,6 +241,7 @@ def _render_job_page(request: Request, served: ServedCluster, named: Ref, query:
         later=LATER_MARKER,
         has_help=has_help,
         job=job.subject,
+        gang=gang,
         subject=explanation.object.subject,
         has_object=find_kind(explanation.object.kind) is not None,
         answer=explanation,
@@ -341,7 +349,7 @@ def _render_history_page(
 
 def _history_values(cluster: Cluster, kind: Kind, key: str, *, after: int, until: int) -> dict[str, Any]:
     """Return the values of `history.html`. Raises NotFound if the log never had the object."""
-    events = stored_events_of(cluster.log, kind, key, after=after, until=until)
+    events = Excerpt(cluster, Ref.parse(f"{kind.name}/{key}")).events(after=after, before=until + 1)
     earlier = partial(earlier_events_in, cluster.log)
     entries = to_history_entries(events, f"{kind.name}/{key}", cluster.event, earlier=earlier)
     rows = list(islice(entries, ROWS_PER_PAGE + 1))

@@ -13,7 +13,7 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
 from ganger.api.replies import encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import openapi_responses
-from ganger.api.subjects import parse_history_kind
+from ganger.api.subjects import find_job_for_path, parse_history_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import (
     TYPES_HELP,
@@ -31,6 +31,7 @@ from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import MOMENT_FORMS
+from ganger.questions.named_objects import Purpose
 from ganger.store.chain import StoredEvent
 from ganger.why.story.items import StoryPage
 from ganger.worker.cluster import Cluster
@@ -91,7 +92,11 @@ def history(
         ref = find_job(served.cluster, kind, namespace, name)
     else:
         ref = Ref(parse_history_kind(kind, namespaced=True).name, namespace, name)
-    return _history_response(request, served.cluster, ref, query, known)
+    job = find_job_for_path(request, served.cluster, ref, Purpose.HISTORY, None, ["history"])
+    if job is None:
+        return _history_response(request, served.cluster, ref, query, known)
+    response = _history_response(request, served.cluster, job.ref, query, known)
+    return with_location_of_job(request, response, job.ref)
 
 
 @router.get("/{kind}/{name}/history", **_HISTORY)

@@ -14,7 +14,7 @@ from ganger.api.concurrency_limits import LimitedRoute, has_disconnected
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
-from ganger.api.subjects import parse_path_kind
+from ganger.api.subjects import find_job_for_path, parse_path_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, parse_moment, state_as_of
 from ganger.domain.findings.phrase import Ref
@@ -22,6 +22,7 @@ from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.domain.state.state import State
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import Moment
+from ganger.questions.named_objects import Purpose
 from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.why.answer.explanation import LEVELS, Brief, Explanation, explanation_at_level
 from ganger.why.case.case import Case
@@ -82,7 +83,12 @@ def why_it_is(
         return _job_explanation_response(request, served, Ref(kind, namespace, name), asked, level, deadline)
     found = parse_path_kind(kind, namespaced=True)
     question = _build_remedy_question(served, found, found.key_of(namespace, name), at)
-    return _object_explanation_response(request, served, question, level, deadline)
+    named = Ref(found.name, namespace, name)
+    job = find_job_for_path(request, served.cluster, named, Purpose.WHY, question.at, ["why"])
+    if job is None:
+        return _object_explanation_response(request, served, question, level, deadline)
+    response = _job_explanation_response(request, served, job.ref, question.at, level, deadline)
+    return with_location_of_job(request, response, job.ref)
 
 
 @router.get("/{kind}/{name}/why", **_WHY)

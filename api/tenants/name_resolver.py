@@ -79,7 +79,7 @@ class TenantNameResolver(NameResolver):
                     matches[resolved.named] = resolved
             except AmbiguousName as error:
                 ambiguities.append(error)
-        exact = [ref for ref in matches if ref.name == name]
+        exact = [ref for ref, each in matches.items() if each.has_whole_name(name)]
         if ambiguities and not exact:
             raise ambiguities[0]
         meant = exact or list(matches)

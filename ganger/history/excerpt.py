@@ -4,11 +4,11 @@ import heapq
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import NamedTuple, Self
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, Kind, find_kind, not_found_error
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, find_kind, not_found_error
 from ganger.domain.kube.wording import first_few
 from ganger.history.history import HistoryEntry, recording_gap_entries, stored_events_of, to_history_entries
 from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
@@ -17,6 +17,9 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.present import present_time
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.history.declared_waits import DeclaredWait
 
 
 class ExcerptBound(NamedTuple):
@@ -67,7 +70,7 @@ class Excerpt:
     @cached_property
     def object_lifetimes(self) -> list[ObjectLife]:
         """Return the events up to the excerpt's end, split by uid. Events of child groups are included."""
-        events = self._events_of_any_uid(0, self.last_position)
+        events = self._own_events(0, self.last_position)
         if self.ref.kind == COMPOSITE_POD_GROUP.name:
             events = iter(
                 sorted(
@@ -77,11 +80,28 @@ class Excerpt:
                     }
                 )
             )
-        return [
-            each
-            for each in split_history_by_uid(events, log_subject_of_job(self.ref))
-            if self.uid in (None, each.uid)
-        ]
+        lives = split_history_by_uid(events, log_subject_of_job(self.ref))
+        if self.declared_waits:
+            from ganger.history.declared_waits import with_declared_waits
+
+            lives = with_declared_waits(lives, self.declared_waits, self.last_position)
+        return [each for each in lives if self.uid in (None, each.uid)]
+
+    @cached_property
+    def declared_waits(self) -> "list[DeclaredWait]":
+        """Return the waits of the jobs that have declared a gang; empty for any other object."""
+        if self.kind is not POD_GROUP or not self.subjects or not self.cluster.is_observed:
+            return []
+        from ganger.history.declared_waits import declared_waits_of  # it loads the readers of all jobs
+
+        return declared_waits_of(self.cluster, self.ref)
+
+    def declaring_job_at(self, position: int) -> Ref | None:
+        """Return the newest job that declared the gang at a position; None if no job did."""
+        for declaration, _ in reversed(self.declared_waits):
+            if declaration.first.position <= position <= (declaration.end or position):
+                return declaration.job
+        return None
 
     def require_existing(self) -> Self:
         """Return self, or raise NotFound if the log never had an object with this name and uid."""
@@ -113,6 +133,12 @@ class Excerpt:
         return (each for each in self._events_of_any_uid(after, last) if each.position in positions)
 
     def _events_of_any_uid(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
+        of_jobs = {
+            each for wait in self.declared_waits for each in wait.events if after < each.position <= last
+        }
+        return iter(heapq.merge(self._own_events(after, last, limit), sorted(of_jobs)))
+
+    def _own_events(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
         log, kind = self.cluster.log, self.kind
         if kind is not None:
             return stored_events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)

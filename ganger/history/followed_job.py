@@ -1,9 +1,11 @@
 """Follows the Pods and the parts of one job, group or Pod through its history."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cached_property
+from itertools import takewhile
 from typing import Final
 
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, PodAdded, PodUpdated
@@ -42,9 +44,20 @@ class FollowedJob:
 
     @cached_property
     def job(self) -> LoggedJob:
+        history = self._history
+        if history.declared_by is None:
+            return self._follow_parts(self._excerpt.ref, self._events)
+        of_job = {each.position for each in history.events_of_job}
+        own = [each for each in self._events if each.position not in of_job]
+        earlier = takewhile(lambda each: each.position in of_job, self._events)
+        gang = self._follow_parts(self._excerpt.ref, own)
+        gang.begin_with(self._follow_parts(history.declared_by, earlier), history.events[0].at)
+        return gang
+
+    def _follow_parts(self, ref: Ref, events: Iterable[Event]) -> LoggedJob:
         cluster = self._excerpt.cluster
-        subject = log_subject_of_job(self._excerpt.ref)
-        return LoggedJob(subject, self._events, cluster.state.observed, DeclaredKinds(cluster).reader_at)
+        subject = log_subject_of_job(ref)
+        return LoggedJob(subject, events, cluster.state.observed, DeclaredKinds(cluster).reader_at)
 
     @property
     def known_since(self) -> int | None:

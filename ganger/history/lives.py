@@ -22,13 +22,16 @@ _PARENT = b"parentCompositePodGroupName"
 class ObjectLife:
     """The log events of one object (one UID), from its creation until it and its Pods are gone.
 
-    `uid` and `created`, a time in microseconds, are None if the log does not have the object itself.
+    `uid` and `created`, a time in microseconds, are None if the log does not have the object itself. Among
+    the `events` of a gang, `events_of_job` are those of the job `declared_by`.
     """
 
     events: list[StoredEvent] = field(default_factory=list)
     uid: str | None = None
     created: int | None = None
     deletion: StoredEvent | None = None
+    declared_by: Ref | None = None
+    events_of_job: set[StoredEvent] = field(default_factory=set)
 
 
 def split_history_by_uid(events: Iterable[StoredEvent], subject: str) -> list[ObjectLife]:

@@ -27,6 +27,7 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.history.declared_waits import declared_wait_start
 from ganger.history.followed_pods import lives_of_pods
 from ganger.history.history import decode_attempt, newest_event_of
 from ganger.history.lookup.jobs import top_level_job_of
@@ -127,8 +128,9 @@ def summarize_wait(
     """
     if (wait := current_wait_and_competitors(state, record)) is None:
         return WaitSummary()
+    since = rfc3339_micro(with_wait_of_declaring_job(cluster, state, record, wait.since))
     if wait.contention is None or has_nodes:
-        return WaitSummary(rfc3339_micro(wait.since))
+        return WaitSummary(since)
     gone, cut_off = deleted_overtakers(cluster, wait, wait.contention)
     workload = (
         None if wait.manifest is None else owning_job_of(cluster.manifest_at(wait.manifest)["metadata"])
@@ -147,7 +149,7 @@ def summarize_wait(
         if each.workload is None or not (each.workload == workload or each.workload.startswith(DAEMON_SET))
     ]
     return WaitSummary(
-        since=rfc3339_micro(wait.since),
+        since=since,
         siblings=siblings,
         holders=tuple(
             build_capacity_user(each.workload, each.pods, resource) for each in owned[:MAX_LISTED_JOBS]
@@ -157,6 +159,13 @@ def summarize_wait(
         more_overtakers=max(len(first) - MAX_LISTED_JOBS, 0),
         overtakers_cut_off=cut_off,
     )
+
+
+def with_wait_of_declaring_job(cluster: Cluster, state: State, record: Pod | Group, since: int) -> int:
+    """Return `since`, or an earlier time if this is a gang's first wait, and its job has waited before."""
+    if state.observed is None or not isinstance(record, Group) or since > record.created_us:
+        return since
+    return min(since, declared_wait_start(cluster, state, record))
 
 
 def without_preemptors(

@@ -6,8 +6,8 @@ the cluster has had such an object, and else a namespace. `history/lookup/` does
 
 from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
-from functools import cached_property
-from itertools import chain
+from functools import cached_property, partial
+from itertools import chain, product
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -23,6 +23,7 @@ from ganger.questions.targets import NamedObject, NameQuery, split_name
 if TYPE_CHECKING:
     from ganger.domain.state.state import State
     from ganger.history.lookup.find import FoundObject
+    from ganger.history.lookup.gang_declarations import GangDeclaration
     from ganger.worker.cluster import Cluster
 
 
@@ -47,6 +48,11 @@ class ResolvedName(msgspec.Struct, frozen=True):
     """The subject of the job that was named. None if the name is that of another object."""
     notes: tuple[str, ...] = ()
     """Sentences on how an incomplete name was understood."""
+    gang: str | None = None
+    """The name that was given, if it is that of a gang without Pods, which the `job` declares."""
+
+    def has_whole_name(self, name: str) -> bool:
+        return name in (self.named.name, self.gang)
 
     @property
     def ref(self) -> Ref:
@@ -139,8 +145,73 @@ class NameResolver:
         return NotFound(text, kind=word)
 
     def _find(self, kind_word: str | None, namespace: str, name: str, *, only: bool) -> ResolvedName:
-        """Search `namespace`, and unless `only` is set, then all others."""
+        """Search `namespace`, and unless `only` is set, then all others.
 
+        The whole name of a gang without Pods wins over a part of another name, and over another namespace.
+        """
+        from ganger.history.lookup.find import AmbiguousName
+
+        may_be_gang = kind_word is None or find_stored_kind(kind_word) is POD_GROUP
+        if not may_be_gang:
+            return self._find_logged(kind_word, namespace, name, only=only)
+        places = [namespace] if only else [namespace, None]
+        try:
+            resolved = self._find_logged(kind_word, namespace, name, only=only)
+        except NotFound as error:
+            if declared := self._find_declared(places, name, search=not isinstance(error, AmbiguousName)):
+                return declared
+            raise
+        named = resolved.named
+        if named.name in (name, name.lower()):
+            if named.kind != POD_GROUP.name:
+                return resolved
+            places = [namespace, named.namespace]
+        elif named.namespace == namespace:
+            places = [namespace]
+        return self._find_declared(places, name, search=False) or resolved
+
+    def find_job_for_gang(self, namespace: str, name: str, position: int | None) -> ResolvedName | None:
+        """Return the job that stands for the PodGroup in a URL's path; None if it stands for itself."""
+        from ganger.history.lookup.absent_gangs import may_be_absent
+
+        is_absent = partial(may_be_absent, self._cluster.log, f"{namespace}/{name}", position)
+        if not is_absent(after_deletion=self._purpose is Purpose.WHY):
+            return None
+        return self._find_declared([namespace], name, search=is_absent(after_deletion=False))
+
+    def _find_declared(self, places: Sequence[str | None], name: str, *, search: bool) -> ResolvedName | None:
+        """Find the job that declares a gang without Pods. A deleted gang keeps its own history."""
+        from ganger.history.lookup.absent_gangs import find_declaration
+
+        find = partial(
+            find_declaration, self._cluster.log, self._state, after_deletion=self._purpose is Purpose.WHY
+        )
+        for is_search, place, gang in dict.fromkeys(product((False, search), places, (name, name.lower()))):
+            declaration = find(place, gang, search=is_search)
+            if declaration is not None and self._sees(declaration.job.subject):
+                return self._resolve_declaration(gang, declaration)
+        return None
+
+    def _resolve_declaration(self, gang: str, declaration: "GangDeclaration") -> ResolvedName:
+        from ganger.history.lookup.named_jobs import JobFinder
+
+        job = declaration.job
+        title = f"{job.kind.lower()}/{job.key}"
+        note = f"the gang {gang} has no Pods, so this is about {title}, which declares it"
+        if self._purpose is not Purpose.OBJECT:
+            return ResolvedName(job.subject, job.subject, (note,), gang)
+        text = f"the gang {gang} has no Pods and no PodGroup; {title} declares it: see `ganger why {title}`"
+        no_object = NotFound(text, name=gang, group=POD_GROUP.group, kind=POD_GROUP.plural)
+        if not declaration.is_sole:
+            raise no_object
+        try:
+            made = JobFinder(self._cluster, self._state, job.namespace, only=True).gangs_and_pods_of(job)
+        except NotFound:
+            raise no_object from None
+        first = self._first_match(job.name, made)
+        return ResolvedName(first.subject, job.subject, (note, *first.notes), gang)
+
+    def _find_logged(self, kind_word: str | None, namespace: str, name: str, *, only: bool) -> ResolvedName:
         if kind_word is None:
             return self._find_job(None, namespace, self._name_to_look_up(name), only=only)
         if (kind := find_stored_kind(kind_word)) is not None:

@@ -23,7 +23,7 @@ from ganger.questions.named_objects import ResolvedName, is_well_known_kind, req
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.questions.targets import NamedObject, NameQuery
 from ganger.whatif.apply_manifests import apply_to_fork
-from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
+from ganger.whatif.deleted_jobs import delete_from_fork, job_of_gang_without_pods, parse_kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
 from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
@@ -121,7 +121,9 @@ class RequestedChanges:
         if self.config is not None:
             with add_location_to_errors(self.config):
                 outcomes.append(cluster.configure(self.config[0]))
-        require_objects_exist(cluster, (each for each in self.delete if each.kind in KINDS))
+        stored = (each for each in self.delete if each.kind in KINDS)
+        objects = (each for each in stored if not job_of_gang_without_pods(cluster, each.kind, each.key))
+        require_objects_exist(cluster, objects)
         outcomes += delete_from_fork(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with add_location_to_errors(self.apply):
@@ -190,10 +192,11 @@ def _resolve_deletion(typed: NamedObject, resolve: Callable[[NameQuery], Resolve
     word = typed.kind.name
     if is_well_known_kind(word):
         return typed
-    meant = resolve(NameQuery((f"{word}/{typed.name}",), typed.namespace, only=True)).ref
+    resolved = resolve(NameQuery((f"{word}/{typed.name}",), typed.namespace, only=True))
+    meant = resolved.ref
     if meant.namespace != word:
         return typed
-    if meant.name != typed.name:
+    if not resolved.has_whole_name(typed.name):
         raise NotFound(
             f"{word}/{typed.name} not found: to delete {meant.key}, give its whole name", name=typed.name
         )

@@ -81,6 +81,8 @@ class Family:
         self._own = frozenset(excerpt.subjects)
         self._named = excerpt.ref.subject
         self._groups = [each for each in self._own if Ref.parse(each).kind in (POD_GROUP, COMPOSITE)]
+        of_jobs = (each for wait in excerpt.declared_waits for each in wait.events)
+        self.batches_of_declaring_jobs = {decode_line(each.line).batch for each in of_jobs}
 
     def members_among(self, state: State, subjects: Iterable[str]) -> set[str]:
         children = [self._named] if state.forest.is_flat else [self._named, *self._groups]
@@ -105,8 +107,9 @@ def replay_steps(
     """
     reader = _StepReader(replay.state, LogView(log.get), family, replay)
     events = chain(replay.events(), _rest_of_diverged_batch(replay, log))
-    for _, batch in groupby(events, lambda each: each.batch):
+    for first, batch in groupby(events, lambda each: each.batch):
         step, is_of_family = reader.read(batch)
+        is_of_family |= family is not None and first in family.batches_of_declaring_jobs
         if (is_of_family and step.last_position > after) or step.decision == "differs":
             yield step
 

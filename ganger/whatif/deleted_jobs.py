@@ -5,9 +5,10 @@ from itertools import chain
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
+from ganger.domain.kube.kinds import NAMESPACE, POD_GROUP, Kind, find_kind
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import Payload
+from ganger.history.lookup.absent_gangs import find_declaration
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.why.case.case import Case
@@ -21,6 +22,17 @@ def parse_kind_to_delete(word: str) -> Kind:
     return find_kind(word) or _ad_hoc_job_kind(word)
 
 
+def job_of_gang_without_pods(cluster: Cluster, kind: Kind, key: str) -> Ref | None:
+    """Return the job that is deleted in place of a PodGroup; None for an object that stands for itself."""
+    if kind is not POD_GROUP:
+        return None
+    namespace, _, name = key.partition("/")
+    declaration = find_declaration(
+        cluster.log, cluster.state, namespace, name, after_deletion=True, search=False
+    )
+    return None if declaration is None else declaration.job
+
+
 def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[RequestOutcome]:
     """Delete objects from a fork; a job's Pods get no grace period. Raises NotFound if one is missing."""
     objects: list[tuple[Kind, str]] = []
@@ -29,11 +41,12 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
         if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one retains its objects
             outcomes += _delete_jobs(cluster, all_jobs(cluster, cluster.state, key))
             _delete_groups_in(cluster, key)
-        if find_kind(kind.name) is not None:
+        job = job_of_gang_without_pods(cluster, kind, key)
+        if job is None and find_kind(kind.name) is not None:
             objects.append((kind, key))
             continue
         namespace, _, name = key.partition("/")
-        found = JobFinder(cluster, cluster.state, namespace, only=True).find_of_kind(kind.name, name)
+        found = job or JobFinder(cluster, cluster.state, namespace, only=True).find_of_kind(kind.name, name)
         if not isinstance(found, Ref):
             objects += ((each.kind, each.key) for each in found)
         elif deleted := _delete_jobs(cluster, [found]):

@@ -31,6 +31,7 @@ from ganger.domain.workloads.trimming.verdicts import (
 )
 
 _SCHEDULER = "kueue"
+WORKLOAD_NAME = "kueue.x-k8s.io/workload"
 GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
 GROUP_SIZE = "kueue.x-k8s.io/pod-group-total-count"
 MANAGED = "kueue.x-k8s.io/managed"
@@ -141,7 +142,7 @@ class Kueue(GangSystemAdapter):
         """
         annotations = pod.metadata.annotations or {}
         group = annotations.get(GROUP_NAME) or (pod.metadata.labels or {}).get(GROUP_NAME)
-        return group or annotations.get("kueue.x-k8s.io/workload")
+        return group or annotations.get(WORKLOAD_NAME)
 
     def owner_uids_of(self, pod: TrimmedPod) -> Iterable[str]:
         """Yield the uids of the Pod itself if Kueue manages it, of its job, and of that job's JobSet."""

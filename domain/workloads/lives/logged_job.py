@@ -63,6 +63,14 @@ class LoggedJob:
             if has_changed:
                 self._note_demand()
 
+    def begin_with(self, declaring: "LoggedJob", since: int) -> None:
+        """Put the wait of the job that declares this gang, from the time `since`, before the gang's life."""
+        if self._created == LATEST:  # the gang was never created
+            self._deleted = declaring.over
+        if since < self._created:
+            self.demands = (*declaring.demands, *self.demands)
+            self._created = since
+
     def life(self, pods: Sequence[PodLife], stops: Sequence[Stop] = ()) -> JobLife:
         """Return the job's life. It has no periods if the events show neither a part nor a Pod."""
         created = min([self._created, *(pod.created for pod in pods)])

@@ -194,7 +194,13 @@ class PastJob:
     def case_at(self, position: int) -> Case | None:
         """Return the job's Case at a log position; None if pruned or absent. Valid until the next call."""
         position = self._only_moment or position
-        return None if position < self.first_state else self._cases.case_at(self.excerpt.ref, position)
+        if position < self.first_state:
+            return None
+        case = self._cases.case_at(self.excerpt.ref, position)
+        lacks_pods = case is None or not case.job.pods
+        if lacks_pods and (job := self.excerpt.declaring_job_at(position)) is not None:
+            return self._cases.case_at(job, position)
+        return case
 
     def findings_at(self, position: int) -> list[Finding]:
         position = self._only_moment or position

@@ -24,6 +24,7 @@ from ganger.domain.workloads.creation.template_defaults import template_as_creat
 from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.reader import is_active
+from ganger.history.wait import with_wait_of_declaring_job
 from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.cron_runs import is_cron_job
@@ -192,7 +193,7 @@ def wait_start_of(case: Case, headline: Finding) -> int | None:
     stopped = (pod for pod in filter(is_active, job.pods) if not is_pod_running(case, pod))
     times = [_pod_wait_start(case, pod) for pod in stopped if not runs_on_lost_node(case, pod)]
     if case.record is not None and (since := wait_start_time(state, case.record)) is not None:
-        times.append(since)
+        times.append(with_wait_of_declaring_job(case.cluster, state, case.record, since))
     if headline.said is not None and headline.code != Code.STARTUP_CRASHED:  # that quote is as old as its Pod
         times.append(headline.said.since)
     parts = job.parts
