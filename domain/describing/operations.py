@@ -56,7 +56,7 @@ class _Joined:
         has_other_writer = self.writer and later.writer and self.writer != later.writer
         if has_other_writer or later.until - self.lead.at > LONGEST_US:
             return False
-        return self.objects.isdisjoint(later.objects) or _is_note(later.lead)
+        return self.objects.isdisjoint(later.objects) or is_note(later.lead)
 
     def take(self, later: "_Joined") -> None:
         self.changes += later.changes
@@ -117,7 +117,7 @@ def _steps_of(of_object: Sequence[Change]) -> Iterator[_Joined]:
 def _write_of(change: Change) -> Hashable:
     """Return a key for the fields that were written together. After a gap, an event has unrelated fields."""
     part = change.fields[0].path[:2] if change.action is Action.UPDATED else None
-    return change.position, change.action, part, _is_note(change)
+    return change.position, change.action, part, is_note(change)
 
 
 def is_namespace_deletion(change: Change) -> bool:
@@ -209,7 +209,7 @@ def _join_steps(of_topic: Sequence[_Joined]) -> Iterator[_Joined]:
 
 
 def _values_of(step: _Joined) -> Hashable:
-    if outage_stage(step.lead) or _is_note(step.lead):
+    if outage_stage(step.lead) or is_note(step.lead):
         return None
     return frozenset((field.path, _compared_values(field)) for field in _fields_of(step))
 
@@ -248,7 +248,7 @@ def _is_label(field: FieldChange) -> bool:
     return field.path[:2] == ("metadata", "labels")
 
 
-def _is_note(change: Change) -> bool:
+def is_note(change: Change) -> bool:
     """Whether a change is of an annotation, or of a label with a time. Programs rewrite both all day."""
     if change.action is not Action.UPDATED:
         return False

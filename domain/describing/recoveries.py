@@ -14,7 +14,7 @@ from ganger.domain.kube.times import SECOND
 PAUSE_US: Final = 3600 * SECOND
 """Changes that are further apart do not belong together."""
 READY: Final = ListItem((("type", "Ready"),))
-_NODE_START_US: Final = 900 * SECOND
+NODE_START_US: Final = 900 * SECOND
 _UNLIMITED: Final = 10**30
 
 
@@ -30,7 +30,7 @@ def with_recoveries_applied(of_object: Sequence[Change]) -> list[Change]:
     for change in of_object:
         if change.action is not Action.UPDATED:
             if (change.kind, change.action) == ("Node", Action.CREATED):
-                starts_until = change.at + _NODE_START_US
+                starts_until = change.at + NODE_START_US
             changes.append(change)
             continue
         field = change.fields[0]
@@ -45,7 +45,7 @@ def with_recoveries_applied(of_object: Sequence[Change]) -> list[Change]:
         del earlier[lasting:]
         if field.path == DELETION_MARK and field.after is None:
             continue  # no object loses its mark: this is a new object of the same name
-        if not (is_expected and _is_improvement(field)):
+        if not (is_expected and is_improvement(field)):
             earlier.append(len(changes))
             changes.append(change)
     return changes
@@ -53,11 +53,11 @@ def with_recoveries_applied(of_object: Sequence[Change]) -> list[Change]:
 
 def _count_not_taken_back(in_effect: Sequence[FieldChange], field: FieldChange) -> int:
     """Count the changes of a field before the first that `field` takes back, or more than makes up for."""
-    is_improvement = _is_improvement(field)
+    improves = is_improvement(field)
     for count, each in enumerate(in_effect):
         if each.before == field.after and can_take_back(field, in_effect[count:]):
             return count
-        if is_improvement and is_worsening(each) and not _is_better(field.path, each.before, field.after):
+        if improves and is_worsening(each) and not _is_better(field.path, each.before, field.after):
             return count
     return len(in_effect)
 
@@ -85,7 +85,7 @@ def without_dips(blamed: Iterable[Change]) -> tuple[Change, ...]:
             field, *consequences = change.fields
             key = change.kind, change.ref, field.path
             first = kept[latest[key]] if key in latest else None
-            if first is not None and (first.fields[0].after == field.after or _is_improvement(field)):
+            if first is not None and (first.fields[0].after == field.after or is_improvement(field)):
                 paths = {each.path for each in first.fields}
                 further = (each for each in consequences if each.path not in paths)
                 kept[latest[key]] = replace(first, fields=(*first.fields, *further))
@@ -99,7 +99,7 @@ def is_worsening(field: FieldChange) -> bool:
     return _is_better(field.path, field.before, field.after)
 
 
-def _is_improvement(field: FieldChange) -> bool:
+def is_improvement(field: FieldChange) -> bool:
     return _is_better(field.path, field.after, field.before)
 
 

@@ -123,6 +123,10 @@ def read_single_changes(period: RecentVersions, namespace: str | None) -> Iterat
     else:
         versions = _object_versions(period, f"{namespace}/")
         yield from _deletions_of_claims(period, f"{namespace}/")
+    yield from changes_between_versions(period, versions)
+
+
+def changes_between_versions(period: RecentVersions, versions: Iterable[Version]) -> Iterator[Change]:
     manifests: dict[tuple[str, str], Manifest | None] = {}
     for version in versions:
         before = manifests.get((version.kind, version.key))
@@ -136,6 +140,13 @@ def read_single_changes(period: RecentVersions, namespace: str | None) -> Iterat
         else:
             for field in changed_fields(version.kind, before, version.manifest):
                 yield _change(Action.UPDATED, version, before, field)
+
+
+def versions_for_namespace(period: RecentVersions, namespace: str) -> Iterator[Version]:
+    """Yield the versions of the cluster-wide objects, and of a namespace's objects and gangs."""
+    yield from _cluster_wide_versions(period)
+    yield from _object_versions(period, f"{namespace}/")
+    yield from _gang_versions(period, f"{namespace}/")
 
 
 def _cluster_wide_versions(week: RecentVersions) -> Iterator[Version]:
@@ -290,9 +301,7 @@ class _ObjectChanges:
 
 def _made_changes(history: Sequence[Change]) -> list[Change]:
     """Return the changes of one object that a person would mention, with the times of their end."""
-    if history[0].kind in (POD_GROUP, COMPOSITE):
-        history = [each for each in history if _is_within(each, _GANG)]
-    changes = with_recoveries_applied(list(_without_consequences(history)))
+    changes = with_recoveries_applied(list(without_consequences(history)))
     gone_at = None
     for index, change in reversed(list(enumerate(changes))):
         if change.action is Action.DELETED:
@@ -303,8 +312,12 @@ def _made_changes(history: Sequence[Change]) -> list[Change]:
     return changes
 
 
-def _without_consequences(history: Sequence[Change]) -> Iterator[Change]:
-    """Leave out the fields that follow from others. A taint stays if its cause has never changed."""
+def without_consequences(history: Sequence[Change]) -> Iterator[Change]:
+    """Leave out the fields that follow from others, and all of a group but its minimum.
+
+    A taint stays if its cause has never changed.
+    """
+    history = [each for each in history if each.kind not in (POD_GROUP, COMPOSITE) or _is_within(each, _GANG)]
     changed = {each.fields[0].path[:3] for each in history if each.fields}
     for change in history:
         cause = _cause_of(change.fields[0].path) if change.fields else None

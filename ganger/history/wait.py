@@ -24,6 +24,7 @@ from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.pod_life import PodLife
@@ -80,9 +81,7 @@ def current_wait_and_competitors(state: State, record: Pod | Group) -> WaitInSta
     since = wait_start_time(state, record)
     if since is None:
         return None
-    entity = (
-        state.entity_of(record) if isinstance(record, Pod) else state.entity_of_group(record.kind, record.key)
-    )
+    entity = _entity_of(state, record)
     contention = None if entity is None else find_contested_resource(state, entity)
     if entity is None or contention is None:
         return WaitInState(since, state.position)
@@ -95,6 +94,12 @@ def current_wait_and_competitors(state: State, record: Pod | Group) -> WaitInSta
         younger_jobs_started_first(state, contention),
         _bound_pod_and_gang_keys(state),
     )
+
+
+def _entity_of(state: State, record: Pod | Group) -> Entity | None:
+    if isinstance(record, Pod):
+        return state.entity_of(record)
+    return state.entity_of_group(record.kind, record.key)
 
 
 def _bound_pod_and_gang_keys(state: State) -> frozenset[str]:
@@ -142,7 +147,7 @@ def summarize_wait(
             owned.append(each)
         else:
             siblings = _describe_sibling_usage(each, resource)
-    overtakers = without_preemptors(cluster, state, record, [*wait.overtakers, *gone])
+    overtakers = overtakers_among(cluster, state, record, [*wait.overtakers, *gone])
     first = [
         each
         for each in _group_by_workload(cluster, sorted(overtakers, key=_newest_start_sort_key))
@@ -168,13 +173,17 @@ def with_wait_of_declaring_job(cluster: Cluster, state: State, record: Pod | Gro
     return min(since, declared_wait_start(cluster, state, record))
 
 
-def without_preemptors(
+def overtakers_among(
     cluster: Cluster, state: State, waiting: Pod | Group, later: Sequence[Occupants]
 ) -> Sequence[Occupants]:
-    """Return the gangs and Pods of `later` that have not preempted the job of `waiting`."""
+    """Return those of `later` that started in the present wait, and have not preempted the waiting job."""
     if not later:
         return later
-    preemptors = preemptors_in(stops_of_job(cluster, state, top_level_job_of(cluster, state, waiting)).stops)
+    stops = stops_of_job(cluster, state, top_level_job_of(cluster, state, waiting)).stops
+    if stops and (entity := _entity_of(state, waiting)) is not None:
+        pending_since = min(pod.created_us for pod in state.pending_pods_of(entity))
+        later = [each for each in later if each.started >= min(stops[-1].at, pending_since)]
+    preemptors = preemptors_in(stops)
     if not preemptors:
         return later
     manifests = cluster.manifests_at({each.manifest for each in later})

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from random import Random
+from typing import Any
 
 import pytest
 from msgspec import UNSET
@@ -16,6 +17,7 @@ from ganger.why.answer.explanation import Explanation
 from ganger.why.waiting import queue as queue_contention
 from ganger.why.waiting.queue import queue_listing_of
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
+from support.questions.asking import case_of
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
 
@@ -226,6 +228,30 @@ def test_wide_queue_listing_adds_blocking_jobs_and_overtakers(
         "PodGroup/default/few": (UNSET, UNSET),
     }
     assert [replace(each, held_by=UNSET, overtaken_by=UNSET) for each in wide] == list(narrow)
+
+
+def test_in_a_dump_a_job_that_started_before_a_preemption_is_no_overtaker() -> None:
+    def created(manifest: dict[str, Any], seconds: int, **status: Any) -> dict[str, Any]:
+        manifest["metadata"]["creationTimestamp"] = at(seconds)
+        return manifest | {"status": status}
+
+    preempted = {
+        "type": "DisruptionTarget",
+        "status": "True",
+        "reason": "PreemptionByScheduler",
+        "lastTransitionTime": at(60),
+    }
+    objects = [
+        node("n", gpu=8),
+        created(group("g", 1), 0),
+        created(pod("g-0", gpu=6, group="g", node="n"), 0, phase="Failed", conditions=[preempted]),
+        created(pod("ended", gpu=1, node="n"), 10, phase="Succeeded", startTime=at(10)),
+        created(pod("g-1", gpu=6, group="g"), 61),
+        created(pod("late", gpu=4, node="n"), 90, phase="Running", startTime=at(90)),
+    ]
+    with case_of(objects, "PodGroup/default/g") as case:
+        summary = wait.summarize_wait(case.cluster, case.state, case.record)
+    assert [each.object for each in summary.overtaken_by] == ["Pod/default/late"]
 
 
 def test_later_job_with_a_higher_priority_is_no_overtaker(live: Live) -> None:

@@ -1,11 +1,10 @@
 """The turn of a job that only has to wait: the jobs ahead, those that overtook it, and the advice to wait."""
 
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import overtakes
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.ages import format_duration, format_duration_ceil
@@ -22,7 +21,13 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import latest_end_of
 from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for, scarcest_resource
 
+if TYPE_CHECKING:
+    from ganger.why.case.kueue.queued_workload import QueuedWorkload
+
 WAITS_ITS_TURN: Final = "waits its turn"
+
+_MAX_EVENTS_OF_WAIT: Final = 10_000
+"""The newest events of a wait in Kueue, in which overtakers are looked for."""
 
 
 def with_turn(case: Case, main: Finding) -> Finding:
@@ -124,28 +129,32 @@ def with_failed_attempts(case: Case, wait: WaitSummary) -> WaitSummary:
 
 def _describe_overtakers(case: Case, main: Finding) -> str:
     """Return `3 later jobs` for the jobs that started first without a higher priority, or an empty text."""
-    queued, least = queued_workload(case), ""
+    queued = queued_workload(case)
     if queued is not None and main.stage is Stage.QUEUE:
-        from ganger.domain.quota.objects import total_request
-
-        workload, resource = queued.workload, scarcest_resource(queued) or ""
-        flavors = queued.usable_flavors(workload)
-        preemptors = preemptors_in(case.stops.stops)
-        count = sum(
-            overtakes(
-                each.created_us, each.priority, since=workload.created_us, own_priority=workload.priority
-            )
-            for key, each in queued.objects.workloads.items()
-            if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
-            if total_request(each.pod_sets, resource)
-            if not flavors or any(pair.flavor in flavors for pair in each.reservation.usage)
-            if not (preemptors and queued.job_of(key).subject in preemptors)
-        )
+        count, is_cut_off = _count_overtakers_in_kueue(queued)
     else:
         wait = case.cached(wait_history_of_case)
         count = len(wait.overtaken_by) + wait.more_overtakers
-        least = "at least " if wait.overtakers_cut_off else ""
+        is_cut_off = wait.overtakers_cut_off
+    least = "at least " if is_cut_off else ""
     return f"{least}{count_noun(count, 'later job')}" if count else ""
+
+
+def _count_overtakers_in_kueue(queued: "QueuedWorkload") -> tuple[int, bool]:
+    """Return their number, and whether there may be more. Only the log has those that were deleted since."""
+    from ganger.why.case.kueue.quota_ledger import QuotaLedger
+
+    case = queued.case
+    ledger = QuotaLedger(queued, scarcest_resource(queued) or "")
+    is_cut_off = False
+    if case.forked_at is None and not is_snapshot_without_history(case.state):
+        log = case.cluster.log
+        begin = log.position_at(ledger.wait_start - 1)
+        after = max(begin, case.state.position - _MAX_EVENTS_OF_WAIT, log.position_before_start())
+        ledger.read_log(after, case.state.position)
+        is_cut_off = after > begin
+    ledger.read_state()
+    return len(ledger.overtakers(preemptors_in(case.stops.stops))), is_cut_off
 
 
 def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:

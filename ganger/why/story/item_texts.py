@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.domain.findings.changes import Operation
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
@@ -18,21 +19,36 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
-from ganger.why.answer.shown_changes import change_lines, describe_search_limits, render_changes
+from ganger.store.chain import StoredEvent
+from ganger.why.answer.shown_changes import (
+    change_lines,
+    describe_search_limits,
+    render_changes,
+    render_operation,
+)
 from ganger.why.story.event_runs import EventRun
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
 from ganger.why.story.rivals import Rivals
-from ganger.why.story.steps import ADMITTED, CHOSEN, GREW, STARTED, StoryStep, UnrefusedWait, key_of_cause
+from ganger.why.story.steps import (
+    CHOSEN,
+    GOT_ROOM,
+    GREW,
+    OTHER_CAUSE,
+    PASSED,
+    STARTED,
+    StoryStep,
+    UnrefusedWait,
+    key_of_cause,
+)
 from ganger.why.story.stop_rows import stop_lines
+from ganger.why.story.wait_ends import LONGEST_REACTION_US, STALE_REFUSAL_US, EndedWait, operations_that_ended
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""
 
 _TOGETHER_US: Final = 10 * SECOND
-
-_LONGEST_REACTION_US: Final = 300 * SECOND
-"""Changes within the first time end a wait together. Another scheduler retries a Pod within the second."""
+"""Jobs that free capacity within this time end a wait together."""
 
 
 class _ItemText(NamedTuple):
@@ -82,7 +98,7 @@ class _ItemWriter:
         cause = first_blocking_finding(findings)
         rivals = self._find_rivals(cause)
         on_rivals(rivals)
-        waited, *facts = self._wait_lines(self._describe_cause(cause), rivals)
+        waited, *facts = self._wait_lines(cause, rivals)
         named_jobs = [self._audience.render(each) for each in rivals.clauses_naming_jobs()]
         lines = [waited, *self._stop_lines(), *self._blame_lines(), *facts]
         return _ItemText(lines, findings, details=_join_clauses(self._words, named_jobs))
@@ -111,14 +127,14 @@ class _ItemWriter:
         return shown.is_blocking_event and not _reports_stopped_pod(shown, self._past.stops_of(self._life))
 
     def _find_rivals(self, cause: Finding | None) -> Rivals:
-        """Return the jobs in the way. If the cause is another, return only the changes before a start."""
+        """Return the jobs in the way. If the cause is another, return only what may explain a start."""
         are_in_the_way = cause is not None and _may_wait_for_other_jobs(cause)
         if not are_in_the_way and self._step.ending not in (STARTED, CHOSEN, GREW):
             return Rivals()
         rivals = Rivals(is_cut_off=len(self._rounds) > MAX_MOMENTS)
         for wait in self._rounds[:MAX_MOMENTS]:
             rivals.merge(self._past.rivals_during(wait, self._life))
-        return rivals if are_in_the_way else Rivals(changes=rivals.changes)
+        return rivals if are_in_the_way else Rivals(releases=rivals.releases, nodes=rivals.nodes)
 
     def _describe_cause(self, cause: Finding | None) -> str:
         """Return another program's words if they are short, and else the summary of the cause."""
@@ -127,18 +143,40 @@ class _ItemWriter:
             return self._words
         return ": ".join(filter(None, (self._shown.refusal_reason, self._audience.render(cause.summary))))
 
-    def _wait_lines(self, cause: str, rivals: Rivals) -> list[str]:
+    def _wait_lines(self, cause: Finding | None, rivals: Rivals) -> list[str]:
         """Return `waited 6m49s: CAUSE` and further facts, for one wait or for several that are alike."""
         at_least = "at least " if self._past.may_have_begun_earlier(self._step) else ""
         waited = self._describe_length(at_least)
         attempts = sum(self._past.failed_attempts_in(wait, self._life) for wait in self._rounds)
-        lines = [f"{waited}: {cause}" if waited else cause]
+        words = self._describe_cause(cause)
+        lines = [f"{waited}: {words}" if waited else words]
         if attempts:
             lines.append(at_least + count_noun(attempts, "failed attempt"))
         lines += map(self._audience.render, rivals.summary_clauses())
-        if not self._step.repeats and (waited or attempts):
-            lines += map(self._audience.render, _describe_wait_end(self._step, rivals))
+        if self._step.end is not None and not self._step.repeats and (waited or attempts):
+            lines.append(self._describe_end(self._step.end, cause, rivals))
         return lines
+
+    def _describe_end(self, end: StoredEvent, cause: Finding | None, rivals: Rivals) -> str:
+        """Say what ended the wait: a change, or else the jobs that freed capacity."""
+        ending = self._step.ending
+        reason = ""
+        if cause is not None and ending in (*PASSED, OTHER_CAUSE):
+            wait = EndedWait(
+                cause, self._step.first_event, self._step.last_refusal.at, end, has_passed=ending in PASSED
+            )
+            reason = _describe_operations(
+                operations_that_ended(wait, self._past, rivals.nodes), self._audience
+            )
+        if not reason and (ending in GOT_ROOM or (ending == OTHER_CAUSE and self._has_quota_at(end))):
+            reason = self._audience.render(_describe_releases(self._step, end, rivals))
+        return f"{ending} after {reason}" if reason else f"then {ending}"
+
+    def _has_quota_at(self, end: StoredEvent) -> bool:
+        """Whether the quota is free at the end of a wait, so that Kueue only has to admit the job."""
+        if self._step.stage is not Stage.QUEUE:
+            return False
+        return any(each.code == Code.QUEUE_HAS_QUOTA for each in self._past.findings_at(end.position))
 
     def _describe_length(self, at_least: str) -> str:
         waits = self._rounds
@@ -222,6 +260,10 @@ def _describe_waits_without_refusal(
             and not last.is_last
         ):
             clauses.append("then the gates were removed")
+        elif cause is not None and cause.needs_change and last.end is not None:
+            ended = EndedWait(cause, last.since, last.since.at, last.end, has_passed=False)
+            if reason := _describe_operations(operations_that_ended(ended, past), audience):
+                clauses.append(f"that wait ended after {reason}")
     every = [each for alike in by_cause.values() for each in alike]
     return clauses, max(
         every, key=lambda each: (each[0].is_last, duration_us(each[0]), each[0].since.position)
@@ -250,24 +292,26 @@ def _join_clauses(words: str, clauses: list[str]) -> str:
     return "; ".join((words.removesuffix("."), *clauses)) if clauses else words
 
 
-def _describe_wait_end(wait: StoryStep, rivals: Rivals) -> Iterator[Phrase]:
-    """Yield a phrase on what ended the wait; for a start, with the changes since the last rejection."""
-    if wait.end is None:
-        return
-    refused = max(run.last for run in wait.runs).position
-    changes = [each for each in rivals.changes if each.position > refused]
-    newest = max((each.at for each in changes), default=0)
-    is_related = wait.attempt_count or wait.end.at - newest <= _LONGEST_REACTION_US
-    if wait.ending not in (STARTED, CHOSEN, GREW, ADMITTED) or not changes or not is_related:
-        yield (f"then {wait.ending}",)
-        return
-    amounts: dict[str, Counter[str]] = {}
-    for each in changes:
-        if wait.attempt_count or newest - each.at <= _TOGETHER_US:
-            amounts.setdefault(each.what, Counter())[each.subject] += each.amount
-    parts: list[str | Ref] = []
-    for what, subjects in amounts.items():
-        more = f" and {len(subjects) - 1} more" if len(subjects) > 1 else ""
-        verb = what.replace("was ", "were ") if more else what
-        parts += (" and " if parts else " after ", Ref.parse(subjects.most_common(1)[0][0]), f"{more} {verb}")
-    yield wait.ending, *parts
+def _describe_operations(operations: list[Operation], audience: Audience) -> str:
+    return " and ".join(dict.fromkeys(render_operation(each, audience).summary for each in operations))
+
+
+def _describe_releases(wait: StoryStep, end: StoredEvent, rivals: Rivals) -> Phrase:
+    """Name the jobs that freed capacity after the last rejection, or just before a stale rejection."""
+    refusal = wait.last_refusal
+    releases = [each for each in rivals.releases if each.position > refusal.position]
+    if not wait.attempt_count:
+        if not releases:
+            releases = [each for each in rivals.releases if end.at - each.at <= STALE_REFUSAL_US]
+        newest = max((each.at for each in releases), default=0)
+        if end.at - newest > LONGEST_REACTION_US:
+            return ()
+        releases = [each for each in releases if newest - each.at <= _TOGETHER_US]
+    amounts = Counter[str]()
+    for each in releases:
+        amounts[each.job] += each.amount
+    if not amounts:
+        return ()
+    more = f" and {len(amounts) - 1} more" if len(amounts) > 1 else ""
+    freed = "quota" if wait.stage is Stage.QUEUE else "room"
+    return Ref.parse(amounts.most_common(1)[0][0]), f"{more} freed {freed}"

@@ -5,31 +5,25 @@ The room is the scarcest resource on the nodes that the job could use, or else t
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-import msgspec
-
-from ganger.domain.creation.containers import to_base_units
-from ganger.domain.describing.contention import Contention, find_contested_resource, overtakes
+from ganger.domain.describing.contention import Contention, find_contested_resource
 from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.gpu_names import is_gpu
-from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.quota.objects import QuotaNode
-from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.lives.pod_life import PodLife
-from ganger.domain.workloads.queues.kueue.reading import kueue_reading
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.wait import DAEMON_SET
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission
 from ganger.why.outlook.competing_jobs import scarcest_resource
 from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.cluster import Cluster
@@ -41,19 +35,18 @@ _MAX_OWNERS: Final = 5_000
 """Gangs and single Pods of one wait whose owners are looked up."""
 
 
-class RoomChange(NamedTuple):
-    """An event that may have ended a wait, such as a job freeing capacity. `amount` ranks them."""
+class Release(NamedTuple):
+    """An event by which another job freed capacity, and so may have ended a wait."""
 
     position: int
     at: int
-    subject: str
-    what: str
-    amount: int = 0
+    job: str
+    amount: int
 
 
 @dataclass
 class _CapacityUse:
-    """A period in which another job's Pod or Workload used capacity on a node or in a queue.
+    """A period in which another job's Pod or Workload used capacity on a node or in a flavor.
 
     `is_later` means that it overtook the waiting job: it got the capacity during the wait. `uid`
     distinguishes gangs or single Pods of the same name.
@@ -74,14 +67,15 @@ class Rivals:
     """The other jobs that used the capacity for which a job waited.
 
     `lengths` has the microseconds of use per job, and `usage` the sum of each amount of `resource` times its
-    microseconds. `is_cut_off` means that there may be more jobs.
+    microseconds. `nodes` are those that the job could use. `is_cut_off` means that there may be more jobs.
     """
 
     lengths: dict[str, int] = field(default_factory=dict)
     usage: dict[str, int] = field(default_factory=dict)
     resource: str = ""
     overtakers: dict[tuple[str, str], None] = field(default_factory=dict)
-    changes: list[RoomChange] = field(default_factory=list)
+    releases: list[Release] = field(default_factory=list)
+    nodes: frozenset[str] = frozenset()
     is_cut_off: bool = False
 
     def blockers_and_overtakers(self) -> tuple[list[str], list[str]]:
@@ -95,7 +89,8 @@ class Rivals:
             self.usage[job] = self.usage.get(job, 0) + other.usage[job]
         self.resource = self.resource or other.resource
         self.overtakers |= other.overtakers
-        self.changes += other.changes
+        self.releases += other.releases
+        self.nodes |= other.nodes
         self.is_cut_off |= other.is_cut_off
 
     def exclude_from_overtakers(self, preemptors: Container[str]) -> None:
@@ -138,23 +133,19 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     if first is None:
         return Rivals()
     users = _NodeUsers(state, first, since)
-    changes: list[RoomChange] = []
     own_manifest = next(state.pending_pods_of(state.queue.entities[first.entity])).manifest
     for stored in cluster.log.read(state.position, until[0]):
         event = EVENT_READER.decode_event(stored.type, stored.line)
         fold(state, (event,))
         users.follow(event)
-        if isinstance(event.payload, ev.NodeAdded | ev.Updated):
-            what = "changed" if isinstance(event.payload, ev.Updated) else "was added"
-            changes.append(RoomChange(event.position, event.at, ev.subjects_of_event(event.payload)[0], what))
     entity = state.queue.entities.get(first.entity)
     last = None if entity is None else find_contested_resource(state, entity, also_if_untried=True)
     nodes = first.nodes | (last or first).nodes
     uses = [each for each in users.uses if each.place in nodes and each.job != first.entity]
     others, is_cut_off = _uses_by_owner(cluster, uses, users.manifests, own_manifest)
-    rivals = _rivals_from_uses(others, until[1], "freed room", first.resource)
-    concerned = {first.entity, *(f"Node/{node}" for node in nodes)}
-    rivals.changes += (each for each in changes if each.subject in concerned)
+    rivals = _rivals_from_uses(others, until[1], first.resource)
+    rivals.releases = _releases_in(others)
+    rivals.nodes = nodes
     rivals.is_cut_off = is_cut_off
     return rivals
 
@@ -236,59 +227,31 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     """Return the jobs that used the cohort's quota during a wait. Only same-queue jobs overtake."""
     if (queued := queued_workload(case)) is None:
         return Rivals()
-    workload, objects = queued.workload, kueue_reading(case.state).objects
-    local = objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
-    if local is None or local.cluster_queue not in objects.cluster_queues:
-        return Rivals()
-    tree, home, resource = QuotaTree(objects), local.cluster_queue, scarcest_resource(queued) or ""
-    above = set(tree.path_to_root(QuotaNode("ClusterQueue", home)))
-    queues = {
-        name for name, each in objects.cluster_queues.items() if above & {*tree.path_to_root(each.node)}
-    }
-    uses: list[_CapacityUse] = []
-    open_uses: dict[str, _CapacityUse] = {}
-
-    def track_use(key: str, manifest: Any, moment: tuple[int, int] | None) -> None:
-        if (queue := _admitting_cluster_queue(manifest)) not in queues:
-            if key in open_uses:
-                open_uses.pop(key).end = moment
-        elif key not in open_uses and key != workload.key:
-            created = manifest["metadata"].get("creationTimestamp")
-            is_later = bool(moment and created) and overtakes(
-                parse_rfc3339(created),
-                (manifest.get("spec") or {}).get("priority") or 0,
-                since=workload.created_us or case.now,
-                own_priority=workload.priority,
-            )
-            job, at = owning_job_of(manifest["metadata"]) or f"Workload/{key}", moment[1] if moment else since
-            parts = manifest["status"]["admission"].get("podSetAssignments") or ()
-            amounts = ((each.get("resourceUsage") or {}).get(resource, "0") for each in parts)
-            amount = sum(to_base_units(resource, each) for each in amounts)
-            uses.append(_CapacityUse(job, queue, amount, at, is_later and queue == home))
-            open_uses[key] = uses[-1]
-
-    for key, read in case.state.read_objects.get(KUEUE_WORKLOAD.name, {}).items():
-        track_use(key, read.manifest, None)
-    log, types = case.cluster.log, (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
-    events = (
-        each for name in types for each in log.events_of_type(name, after=case.state.position, until=until[0])
-    )
-    for stored in sorted(each for each in events if KUEUE_WORKLOAD.name.encode() in each.line):
-        seen = EVENT_READER.decode_event(stored.type, stored.line).payload
-        if isinstance(seen, ev.ObjectObserved | ev.ObjectGone) and seen.kind == KUEUE_WORKLOAD.name:
-            manifest = msgspec.json.decode(seen.object) if isinstance(seen, ev.ObjectObserved) else {}
-            track_use(seen.key, manifest, (stored.position, stored.at))
-    return _rivals_from_uses(uses, until[1], "freed quota", resource)
+    resource = scarcest_resource(queued) or ""
+    ledger = QuotaLedger(queued, resource)
+    ledger.read_state()
+    ledger.read_log(case.state.position, until[0])
+    uses = [_as_capacity_use(each, since) for each in ledger.uses]
+    rivals = _rivals_from_uses(uses, until[1], resource)
+    rivals.overtakers = {(each.job, ""): None for each in uses if each.is_later}
+    flavors = flavors_at_admission(queued, until[0])
+    rivals.releases = _releases_in(each for each in uses if not flavors or each.place in flavors)
+    return rivals
 
 
-def _admitting_cluster_queue(workload: Any) -> str:
-    """Return the ClusterQueue in which a Workload has quota, or an empty text."""
-    status = workload.get("status") or {}
-    true = {each.get("type") for each in status.get("conditions") or () if each.get("status") == "True"}
-    return "" if "Finished" in true else (status.get("admission") or {}).get("clusterQueue") or ""
+def _as_capacity_use(use: QuotaUse, since: int) -> _CapacityUse:
+    """Return the part of `use` after the time `since`. An earlier row of the story has what came before."""
+    end = None if use.end is None else (use.end.position, use.end.at)
+    if use.begin is None:
+        return _CapacityUse(use.job, use.flavor, use.amount, since, is_later=False, end=end)
+    return _CapacityUse(use.job, use.flavor, use.amount, use.begin.at, use.has_overtaken, end=end)
 
 
-def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str, resource: str) -> Rivals:
+def _releases_in(uses: Iterable[_CapacityUse]) -> list[Release]:
+    return [Release(*each.end, each.job, each.amount) for each in uses if each.end]
+
+
+def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, resource: str) -> Rivals:
     """Sum capacity uses into Rivals. A use that has not ended counts until `end`."""
     by_job: dict[str, list[_CapacityUse]] = {}
     for each in uses:
@@ -299,7 +262,6 @@ def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str, reso
         rivals.usage[job] = sum(each.amount * _covered_duration([each], end) for each in job_uses)
         earlier = {each.uid for each in job_uses if not each.is_later}
         rivals.overtakers |= {(job, each.uid): None for each in job_uses if each.uid not in earlier}
-        rivals.changes += (RoomChange(*each.end, job, freeing, each.amount) for each in job_uses if each.end)
     return rivals
 
 

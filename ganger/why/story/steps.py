@@ -31,12 +31,19 @@ STARTED: Final = "it started"
 CHOSEN: Final = "its nodes were chosen"
 ADMITTED: Final = "it was admitted"
 GREW: Final = "more of its Pods got nodes"
+_CREATED: Final = "its Pods were created"
+_RESUMED: Final = "it was resumed"
+_RECOVERED: Final = "the trouble was over"
 _DELETED: Final = "it was deleted"
-_OTHER_CAUSE: Final = "the cause changed"
+OTHER_CAUSE: Final = "the cause changed"
 """What can end a wait, among others."""
 
+GOT_ROOM: Final = (STARTED, CHOSEN, GREW, ADMITTED)
+PASSED: Final = (*GOT_ROOM, _CREATED, _RESUMED, _RECOVERED)
+"""The endings by which a job has passed its obstacle."""
+
 _ENDINGS: Final = {LifecycleChange.EVICTED: "it was evicted", LifecycleChange.ENDED: "it ended"}
-_RELEASES: Final = {LifecycleChange.ADMITTED: ADMITTED, LifecycleChange.RESUMED: "it was resumed"}
+_RELEASES: Final = {LifecycleChange.ADMITTED: ADMITTED, LifecycleChange.RESUMED: _RESUMED}
 
 
 class CauseFinder(Protocol):
@@ -82,6 +89,12 @@ class StoryStep:
     def main_run(self) -> EventRun:
         """Return the run that represents the step: a scheduler's or queue's refusal, else the first."""
         return next((run for run in self.runs if run.is_scheduler_or_queue_refusal), self.runs[0])
+
+    @property
+    def last_refusal(self) -> StoredEvent:
+        """Return the last refusal by a scheduler or a queue, else the first event. Its Event can be late."""
+        refusals = (run.last for run in self.runs if run.is_scheduler_or_queue_refusal)
+        return max(refusals, default=self.first_event)
 
     @property
     def attempt_count(self) -> int:
@@ -214,7 +227,7 @@ class _StepMaker:
         if self._wait is not None and self._wait.attempt_count and isinstance(run.payloads[0], _CAN_GATE):
             cause = self._causes.cause_at(run.last.position)
             if cause is not None and cause.code in _GATES:
-                self.end_wait(run.first, _OTHER_CAUSE)
+                self.end_wait(run.first, OTHER_CAUSE)
                 if self.steps[-1].stage is not None:
                     self.steps.append(StoryStep(run.similarity_key, [run]))
         if self._assumed is not None:  # decided is not bound
@@ -256,7 +269,7 @@ class _StepMaker:
             wait.runs.append(run)
             wait.end, wait.ending = None, ""
             return
-        self.end_wait(run.first, _OTHER_CAUSE)
+        self.end_wait(run.first, OTHER_CAUSE)
         self._wait = StoryStep(key, [run], Stage.SCHEDULING if cause is None else cause.stage)
         steps.append(self._wait)
         if cause is not None and cause.code == Code.STARTUP_NODE_NOT_READY:
@@ -332,7 +345,7 @@ def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> 
             goes_on = stage is Stage.STARTUP or (has_pending and stage is Stage.SCHEDULING)
             return None if goes_on else STARTED
         case ev.PodAdded():
-            return "its Pods were created" if stage in (Stage.CONTROLLER, Stage.CREATION) else None
+            return _CREATED if stage in (Stage.CONTROLLER, Stage.CREATION) else None
         case ev.PodDeleted():
             goes_on = is_early or has_pending or stage is Stage.CREATION
             return None if goes_on else _DELETED if run.is_of_subject else "its Pods were deleted"
@@ -345,7 +358,7 @@ def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> 
         case _ if run.reports_restarted_pod:
             return "its containers ran again" if stage is Stage.STARTUP else None
         case _ if run.lifecycle_change is LifecycleChange.RECOVERED:
-            return "the trouble was over" if stage is Stage.STARTUP else None
+            return _RECOVERED if stage is Stage.STARTUP else None
         case _:
             return (
                 None

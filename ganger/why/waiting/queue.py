@@ -42,14 +42,14 @@ def with_blockers_and_overtakers(cluster: Cluster, state: State, listing: QueueL
 
 
 def _row_with_blocking_jobs(cluster: Cluster, state: State, waiter: QueuedEntity) -> QueuedEntity:
-    from ganger.history.wait import without_preemptors  # it loads the readers of jobs
+    from ganger.history.wait import overtakers_among  # it loads the readers of jobs
 
     entity = state.queue.entities.get(waiter.entity)
     contention = None if entity is None else find_contested_resource(state, entity)
     if entity is None or contention is None:
         return replace(waiter, held_by=(), overtaken_by=())
     later = younger_jobs_started_first(state, contention)
-    overtakers = without_preemptors(cluster, state, next(state.pending_pods_of(entity)), later)
+    overtakers = overtakers_among(cluster, state, next(state.pending_pods_of(entity)), later)
     return replace(
         waiter,
         held_by=tuple(each.subject for each in users_of_contested_resource(state, contention)),

@@ -79,7 +79,7 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
         (
             (
                 f"default-scheduler says of Pod tune-0: Unschedulable: {NO_GPU} (the same for 1 other Pod)"
-                "; 2 failed attempts; it started after Node large was added"
+                "; 2 failed attempts; it started after node large was created"
             ),
             "scheduling",
         ),

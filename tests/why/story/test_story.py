@@ -84,7 +84,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
         "3 Pods were created (over 2m); waited 2m: it has too few Pods",
         (
             "waited 1m: Unschedulable: it needs 3 nodes with 1 cpu, and there is only 1; 1 failed attempt; "
-            "it started after Node m was added"
+            "it started after node m was created"
         ),
         "3 Pods were bound to m, n",
         "3 Pods were deleted (over 6s)",

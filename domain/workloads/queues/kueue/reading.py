@@ -232,6 +232,12 @@ def invalid_object_stop(kind: str, key: str, error: str) -> QueueStop:
     return QueueStop("notModelled", kind, key, field, rule)
 
 
+def parse_workload(key: str, body: bytes) -> KueueWorkload | None:
+    """Parse one version of a Workload; None if it is invalid, and so left out of the model."""
+    stored, _ = _parse_object(read_workload, kinds.KUEUE_WORKLOAD.kind.name, key, body)
+    return None if stored is None else stored.workload
+
+
 def _parse_object(
     read: Callable[[ManifestSection], Any], kind: str, key: str, body: bytes
 ) -> tuple[Any, QueueStop | None]:
