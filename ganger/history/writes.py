@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.describing.operations import grouped, is_note
 from ganger.domain.describing.recoveries import NODE_START_US, is_improvement
-from ganger.domain.findings.changes import Action, Change
+from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import kinds
 from ganger.domain.kube.times import SECOND
@@ -62,9 +62,8 @@ def _writes_of_object(period: RecentVersions, versions: Sequence[Version]) -> It
     gets its new status. So a reply stands for that change, and the start of a node for its creation.
     """
     history = [each for each in changes_between_versions(period, versions) if not is_note(each)]
-    first = versions[0]
-    if first.manifest is not None and not period.is_creation(first.event, first.manifest):
-        history = [each for each in history if each.position != first.event.position]  # it was listed late
+    if _existed_before(period, versions[0]):
+        history = [each for each in history if each.position != versions[0].event.position]
     changed_at = {each.position for each in history}
     made_at = {
         each[0].position: each for each in grouped(without_consequences(history), attrgetter("position"))
@@ -78,6 +77,13 @@ def _writes_of_object(period: RecentVersions, versions: Sequence[Version]) -> It
         if latest and (event.position in changed_at or event.at < reply_until):
             yield Write(event.position, event.at, latest)
         reply_until = event.at + _LONGEST_REPLY_US if made else 0
+
+
+def _existed_before(period: RecentVersions, first: Version) -> bool:
+    """Whether an object's first version is no change, as when a recorder lists an old object late."""
+    if first.kind == SCHEDULER_CONFIGURATION:
+        return True
+    return first.manifest is not None and not period.is_creation(first.event, first.manifest)
 
 
 def _completes_creation(earlier: Change, change: Change) -> bool:
