@@ -28,7 +28,6 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.pod_life import PodLife
-from ganger.history.declared_waits import declared_wait_start
 from ganger.history.followed_pods import lives_of_pods
 from ganger.history.history import decode_attempt, newest_event_of
 from ganger.history.lookup.jobs import top_level_job_of
@@ -170,6 +169,8 @@ def with_wait_of_declaring_job(cluster: Cluster, state: State, record: Pod | Gro
     """Return `since`, or an earlier time if this is a gang's first wait, and its job has waited before."""
     if state.observed is None or not isinstance(record, Group) or since > record.created_us:
         return since
+    from ganger.history.declared_waits import declared_wait_start  # a simulated cluster loads no adapter
+
     return min(since, declared_wait_start(cluster, state, record))
 
 

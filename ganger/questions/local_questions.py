@@ -5,6 +5,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ganger.domain.kube.kinds import POD_GROUP
 from ganger.history.times.present import present_time
 from ganger.questions.moments import parse_moment_option, parse_time_option, resolve_local_time
 from ganger.questions.named_objects import Purpose, ResolvedName, resolve_history_target, resolve_name
@@ -81,6 +82,9 @@ class LocalQuestions:
         past = find_past_rejection(cluster, asked.ref) if at is None else None
         if past is None:
             return self._reproduce_at(moment, asked, redact=redact, deadline=deadline)
+        if asked.ref.kind == POD_GROUP.name:  # its job may have been refused before the gang had Pods
+            gang = NameQuery((asked.subject,), asked.ref.namespace, only=True)
+            asked = resolve_name(cluster, gang, Purpose.WHY, past.moment.position)
         try:
             reproduction = self._reproduce_at(past.moment, asked, redact=redact, deadline=deadline)
         except (NothingToReproduce, NotReproducible) as error:
