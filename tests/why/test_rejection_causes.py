@@ -138,6 +138,20 @@ def test_story_finds_a_cause_that_only_an_operation_shows(sqlite_store):
     assert [each.type for each in story.items].count("VerdictObserved") == 2
 
 
+def test_story_does_not_return_to_a_cause_that_has_passed(sqlite_store):
+    waiting = pod("big", cpu="9")
+    record = Advising(sqlite_store, node("n1", cpu="16"), waiting)
+    for others in (1, 2):
+        record.see(refused(waiting, lacks_cpu(1, others)), after_us=10 * SECOND)
+    record.see(bound(pod("rival", cpu="8", restartPolicy="Never"), "n1") | {"status": {"phase": "Running"}})
+    for others in (0, 1):
+        record.see(refused(waiting, lacks_cpu(1, others)), after_us=10 * SECOND)
+
+    story = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/big")))
+
+    assert [each.count for each in story.items if each.type == "VerdictObserved"] == [2, 2]
+
+
 def test_reused_name_counts_for_each_of_its_jobs(sqlite_store):
     record = Advising(sqlite_store, node("n1"))
     for day in ("monday", "tuesday"):

@@ -216,19 +216,14 @@ class PastJob:
         )
 
     def cause_of(self, run: EventRun) -> Finding | None:
-        """Return the finding that blocked the job at these events, by the rule of `reexamination.py`.
-
-        Nodes can come and go all day, so the turns of a wait may use only half of the moments.
-        """
+        """Return the finding that blocked the job at these events, by the rule of `reexamination.py`."""
         sign = RefusalSign(run.objects[0][0], run.first.at, run.similarity_key)
         known = self._causes.get(sign.reasons)
         if len(self._moments) >= MAX_MOMENTS:
             return None if known is None else known.cause
         reasons = KnownReasons() if known is None else known.reasons
-        if known is not None and reasons.explains(sign):
-            follows_turns = known.cause.stage is not Stage.STARTUP and len(self._moments) < MAX_MOMENTS // 2
-            if not (follows_turns and self._turns.has_turn(known.position, run.settled)):
-                return known.cause
+        if known is not None and reasons.explains(sign) and not self._is_outdated(known, run.settled):
+            return known.cause
         cause = self.cause_at(run.settled)
         if cause is None:
             self._causes.pop(sign.reasons, None)
@@ -236,6 +231,17 @@ class PastJob:
             reasons.add(sign, key_of_cause(cause), needs_change=cause.needs_change)
             self._causes[sign.reasons] = _KnownCause(run.settled, cause, reasons)
         return cause
+
+    def _is_outdated(self, known: _KnownCause, position: int) -> bool:
+        """Whether the wait had a turn since. A cause that may pass by itself also ends with other reasons.
+
+        Nodes can come and go all day, so the turns of a lasting cause may use only half of the moments.
+        """
+        if not known.cause.needs_change:
+            return known.position < max(self._moments) or self._turns.has_turn(known.position, position)
+        if known.cause.stage is Stage.STARTUP or len(self._moments) >= MAX_MOMENTS // 2:
+            return False
+        return self._turns.has_turn(known.position, position)
 
     def return_of_node(self, run: EventRun) -> StoredEvent | None:
         """Return the change after which the node of the Pod in `run` was no longer lost, or None."""
