@@ -107,6 +107,8 @@ class PendingTimes:
                 case ev.PodAdded(object=manifest) | ev.PodUpdated(object=msgspec.Raw() as manifest):
                     likeness = pod_likeness(self._pod_specs.read(read_pod(manifest)))
                     yield _Version(event.position, _owner_of(ref, manifest), likeness)
+                case _:
+                    pass
 
     def _follow(self, owner: Ref, histories: Mapping[str, Sequence[StoredEvent]]) -> None:
         """Give each rejection of the owner's gangs its pending time."""
