@@ -21,6 +21,7 @@ MODULES = {
     "blame": ("P153", "P154"),
     "changes": ("P200", "P201", "P202", "P203"),
     "rejections": ("P150", "P151", "P152"),
+    "rejection_causes": ("P220", "P221"),
     "steps": ("P210", "P211", "P212"),
     "tenants": ("P196", "P197"),
     "old_log": ("P180",),

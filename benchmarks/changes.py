@@ -8,7 +8,6 @@ import json
 import time
 from collections.abc import Iterator
 from contextlib import closing
-from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Final
 
@@ -17,7 +16,7 @@ from msgspec import Raw
 from benchmarks.harness import THE_COST, Row
 from benchmarks.job_record import JobRecord
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS
-from benchmarks.startup import GANGER, Usage, usage_of
+from benchmarks.startup import GANGER, median_usages, usage_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
@@ -31,7 +30,6 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import DATA
 
-RUNS: Final = 5
 SHAPES: Final = 20
 FEW_JOBS: Final = 200
 MANY_JOBS: Final = 2_000
@@ -43,10 +41,10 @@ _BUSY_NIGHT: Final = str(DATA / "pruning" / "busy.jsonl.zst")
 def measure() -> list[Row]:
     """Measure the rows of this module."""
     with TemporaryDirectory() as folder:
-        night, why = _usages(
+        night, why = median_usages(
             folder, ("changes", "-f", _BUSY_NIGHT), ("why", "job/align", "-n", "speech", "-f", _BUSY_NIGHT)
         )
-        old, young, many = _usages(
+        old, young, many = median_usages(
             folder,
             prepare_store(folder, OLD_EVENTS, FEW_JOBS),
             prepare_store(folder, YOUNG_EVENTS, FEW_JOBS),
@@ -75,14 +73,6 @@ def measure() -> list[Row]:
             THE_COST,
         ),
     ]
-
-
-def _usages(folder: str, *commands: tuple[str, ...]) -> Iterator[Usage]:
-    """Yield the medians of alternating runs."""
-    rounds = [[usage_of((GANGER, *each), folder) for each in commands] for _ in range(RUNS)]
-    for runs in zip(*rounds, strict=True):
-        seconds = median(each.seconds for each in runs)
-        yield Usage(seconds, median(each.mebibytes for each in runs), runs[0].output)
 
 
 def prepare_store(folder: str, events: int, jobs: int) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 import os
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -78,6 +78,14 @@ class Usage(NamedTuple):
     seconds: float
     mebibytes: float
     output: bytes
+
+
+def median_usages(folder: str, *commands: tuple[str, ...], runs: int = 5) -> Iterator[Usage]:
+    """Yield for each of ganger's `commands` the medians of alternating runs."""
+    rounds = [[usage_of((GANGER, *each), folder) for each in commands] for _ in range(runs)]
+    for usages in zip(*rounds, strict=True):
+        seconds = median(each.seconds for each in usages)
+        yield Usage(seconds, median(each.mebibytes for each in usages), usages[0].output)
 
 
 def usage_of(command: Sequence[str], folder: str | Path) -> Usage:
