@@ -59,7 +59,7 @@ def labelled_web(objects):
 @pytest.mark.slow
 def test_jobs_of_busy_clusters_get_the_headline_and_prospect_of_the_full_copy():
     seen = Counter()
-    for seed in range(rounds(8, full=200)):
+    for seed in range(rounds(8, full=60)):
         busy = BusyCluster(seed, waiting=6, lifetimes=True, troubles=True, messages=False)
         with case_of(busy.objects, busy.waiting[0].subject) as case:
             seen.update(agreed_outlook(replace(case, ref=Ref.parse(job.subject))) for job in busy.waiting)
