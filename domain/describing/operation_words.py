@@ -120,7 +120,7 @@ def _describe_writes(changes: Sequence[Change]) -> list[str]:
     if changes[0].action is not Action.UPDATED:
         return list(dict.fromkeys(map(describe_action, changes)))
     by_field = grouped(changes, lambda change: change.fields[0].path)
-    texts = [_describe_field_of_all(each) for each in by_field[:_MOST_FIELDS]]
+    texts = list(dict.fromkeys(map(_describe_field_of_all, by_field[:_MOST_FIELDS])))
     if further := by_field[_MOST_FIELDS:]:
         texts.append(f"changed {count_noun(len(further), 'more field')}")
     return texts

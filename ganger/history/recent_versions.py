@@ -12,7 +12,6 @@ from ganger.domain.log.events import Added, Deleted, Event, ObjectGone, ObjectOb
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.store.chain import StoredEvent
 from ganger.store.log import NODE_EVENTS, EventLog
 from ganger.worker.cluster import Cluster
@@ -135,12 +134,3 @@ class RecentVersions:
                 return Version(payload.kind, payload.key, event, None)
             case _:
                 return None
-
-
-class VersionsSince(RecentVersions):
-    """The versions after the position `after`, which has the time `since`, up to the position of `state`."""
-
-    def __init__(self, log: EventLog, state: State, after: int, since: int) -> None:
-        super().__init__(log, state, state.at, lambda: None, since)
-        self.after = after
-        self.begins = since - LOG_DELAY_US  # a creationTimestamp is older than its event

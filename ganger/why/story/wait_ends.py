@@ -12,13 +12,16 @@ from typing import Final, NamedTuple
 
 from ganger.domain.describing.operations import join_changes
 from ganger.domain.describing.recoveries import is_improvement, is_worsening
+from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Change, Operation
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref, refs_in
 from ganger.domain.kube.times import SECOND
-from ganger.history.recent_versions import VersionsSince
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.history.recent_versions import RecentVersions
 from ganger.history.writes import Write, read_writes
 from ganger.store.chain import StoredEvent
+from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.story.past_job import PastJob
 from ganger.why.story.steps import key_of_cause
@@ -48,8 +51,11 @@ def operations_that_ended(
     if last is None:
         return []
     named = {*wait.cause.objects, *refs_in([wait.cause.summary, *wait.cause.facts])}
-    after = max(wait.since.position, past.first_state)
-    versions = VersionsSince(last.cluster.log, last.state, after, wait.since.at)
+    positions = range(max(wait.since.position, past.first_state) + 1, wait.end.position)
+    since = wait.since.at - LOG_DELAY_US  # a creationTimestamp is older than its event
+    versions = RecentVersions(
+        last.cluster.log, last.state, last.now, lambda: None, since, positions=positions
+    )
     all_writes = read_writes(versions, last.ref.namespace, named)
     writes = [each for each in all_writes if each.at >= wait.last_refused_at - STALE_REFUSAL_US]
     if not writes:
@@ -84,14 +90,21 @@ def _is_blocked(wait: EndedWait, past: PastJob, position: int, now: int) -> bool
     case = past.case_at(position)
     if case is None:
         return False
-    case = replace(case, now=now)
-    if case.unit is not None and case.unit.is_scheduled_by_ganger:
-        case = case.in_trial_state(case.trial())  # otherwise its last attempt stands until the next
-    for finding in findings_of(case):
+    for finding in _fresh_findings(replace(case, now=now)):
         lacks_room = wait.has_passed and finding.stage is wait.cause.stage and finding.shortage is not None
         if finding.is_blocking and (lacks_room or key_of_cause(finding) == key_of_cause(wait.cause)):
             return True
     return False
+
+
+def _fresh_findings(case: Case) -> list[Finding]:
+    """Return the findings by a dry run. Those of ganger's own scheduler last until its next attempt."""
+    if case.unit is None or not case.unit.is_scheduled_by_ganger:
+        return findings_of(case)
+    try:
+        return findings_of(case.in_trial_state(case.trial()))
+    except PluginError:  # a log can be read without the plugins that decided
+        return findings_of(case)
 
 
 def _last_helpful_changes(

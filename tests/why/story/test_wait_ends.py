@@ -4,6 +4,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Ref, always_visible
 from ganger.history.excerpt import Excerpt
+from ganger.testing.manifests import configuration
 from ganger.why.story.story import build_story_page
 from support.objects.build import group, node, pod
 from support.questions.creating import job, spec_of, thing
@@ -56,6 +57,18 @@ def test_simulated_wait_ends_with_a_lower_minimum(sqlite_store):
     live = Live(sqlite_store).apply(worker("w1"), group("g", 2), *(trainer(each, group="g") for each in "ab"))
     live.settle().wait(60).apply(group("g", 1)).settle()
     assert endings(live.cluster, GANG)[0] == "it started after PodGroup g went from a minCount of 2 to 1"
+
+
+def test_simulated_wait_ends_with_a_new_configuration(sqlite_store):
+    live = Live(sqlite_store).apply(worker("w1", taints=[TAINT]), trainer("a")).settle().wait(60)
+    plugins = {"filter": {"disabled": [{"name": "TaintToleration"}]}}
+    live.cluster.configure(
+        configuration(profiles=[{"schedulerName": "default-scheduler", "plugins": plugins}])
+    )
+    live.settle()
+    assert endings(live.cluster, "Pod/default/a") == [
+        "it started after the scheduler's configuration disabled the filter plugin TaintToleration"
+    ]
 
 
 def test_a_change_is_not_named_if_the_end_of_a_job_made_the_room(sqlite_store):
