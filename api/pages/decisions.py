@@ -27,8 +27,10 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import Advised, GroupAttempted
 from ganger.domain.log.observed_events import AGREES
 from ganger.history.history import decode_attempt_or_advice, require_attempt_payload
+from ganger.history.refusals.standing import REFUSED
 from ganger.history.rejection_items import NOT_EXAMINED
 from ganger.history.rejections import (
+    STAGES,
     Paging,
     RejectionFilter,
     count_rejections,
@@ -78,7 +80,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
         page.enable_live_updates(WHOLE_CLUSTER)
-    page.carry_parameters_into_links("reason", "object", "only")
+    page.carry_parameters_into_links("reason", "stage", "object", "only")
     wanted = replace(
         query.to_filter(request, cluster),
         since=resolve_time_field(cluster, "since", query.since),
@@ -90,7 +92,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
     waits = examiner.newest_waits(wanted, before=before, until=page.position)
     rows = list(map(_wait_row, islice(waits, ROWS_PER_PAGE + 1)))
     has_rejections = bool(rows)
-    if not (query.only or query.reason or query.cause):
+    if not (query.only or query.reason or query.cause or query.stage):
         after = rows[-1].position if len(rows) > ROWS_PER_PAGE else 0
         others = _other_rows(cluster, wanted, after=after, before=before)
         rows = list(islice(merge(rows, others, key=attrgetter("position"), reverse=True), ROWS_PER_PAGE + 1))
@@ -99,6 +101,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
         "decisions.html",
         title="Decisions",
         later=LATER_MARKER,
+        stages=STAGES,
         rows=shown,
         events=_small_events(cluster, shown) if page.may_read_events() else {},
         notes=list(rejection_notes(cluster, wanted, examiner, is_empty=not has_rejections)),
@@ -137,7 +140,7 @@ def _wait_row(wait: FoldedWait) -> _Row:
         position=rejection.position,
         time=rejection.time,
         gang=rejection.gang,
-        outcome=OUTCOME_LABELS[rejection.outcome],
+        outcome="Refused" if rejection.outcome == REFUSED else OUTCOME_LABELS[rejection.outcome],
         text=rejection.cause_text if rejection.cause else unexamined,
         scheduler=rejection.scheduler,
         message=rejection.message,

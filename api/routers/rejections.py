@@ -22,12 +22,13 @@ from ganger.api.selection_query import SelectionQuery
 from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.kinds import POD, find_kind
 from ganger.history.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.history.rejections import (
     DEFAULT_DEADLINE_S,
     GROUPINGS,
     LONGEST_SERVER_DEADLINE_S,
+    STAGES,
     Paging,
     RejectionFilter,
     find_rejections,
@@ -59,6 +60,7 @@ class FilterQuery(SelectionQuery):
     namespace: str | None = Field(None, description="only this namespace")
     reason: str | None = Field(None, description="only rejections with this reason: Insufficient cpu")
     cause: str | None = Field(None, description="only rejections with this cause: scheduling.taints")
+    stage: str | None = Field(None, description=f"only rejections at this stage: {', '.join(STAGES)}")
 
     def to_filter(self, request: Request, cluster: Cluster) -> RejectionFilter:
         """Return the filter for the request's user. Raises BadRequest, Forbidden or NotFound."""
@@ -69,6 +71,7 @@ class FilterQuery(SelectionQuery):
             namespace=self.namespace,
             reason=self.reason,
             cause=self.cause,
+            stage=self.stage,
             object=self.find_object(request, cluster, self.namespace),
             can_see_namespace=None if access.sees_all else access.can_see_namespace,
             redact=make_redactor(request),
@@ -102,7 +105,7 @@ class RejectionQuery(FilterQuery):
 def rejections(
     request: Request, served: ExistingCluster, query: Annotated[RejectionQuery, Query()]
 ) -> Response:
-    """The failed attempts of ganger, and in a record the rejections by the cluster's own scheduler."""
+    """The refusals by schedulers, by queues such as Kueue, and by the API server when Pods are created."""
     cluster = served.cluster
     check_not_future(cluster, query.after, "after")
     default_limit = _PAGE_SIZE if query.by is None else None
@@ -128,7 +131,7 @@ def make_examiner(request: Request, served: ServedCluster, deadline: float | Non
 
     def may_ask_why(subject: str) -> bool:
         gang = Ref.parse(subject)
-        kind = kind_named(gang.kind)
+        kind = find_kind(gang.kind) or POD  # as on the route of a job
         about_gang = ResourceRight("get", kind.plural, gang.namespace, kind.group, "why")
         return access.has_right(PathRight("get", "/ganger/v1/why")) or access.has_right(about_gang)
 

@@ -220,7 +220,7 @@ def stored_events_of(
     pod_events = list(log.history(subject, until=until))
     attempts = (
         attempt
-        for wait in _pod_pending_periods(pod_events)
+        for wait in pod_pending_periods(pod_events)
         for attempt in _group_attempts_while_pending(log, wait, after=after, until=until)
     )
     return islice(heapq.merge((event for event in pod_events if event.position > after), attempts), limit)
@@ -234,7 +234,7 @@ class _PendingPeriod(NamedTuple):
     end: int | None
 
 
-def _pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
+def pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
     from ganger.domain.workloads.lives.follower import PodFollower  # `get` starts sooner without it
 
     wait: _PendingPeriod | None = None

@@ -1,4 +1,4 @@
-"""Reads rejections from the events of a log: ganger's failed attempts, and the verdicts of other schedulers.
+"""Reads the rejections by schedulers from a log: ganger's failed attempts, and the verdicts of others.
 
 Another scheduler reports one attempt in many verdicts: one for each Pod, and one for the group. A *round* is
 the verdicts of a gang that belong together. It ends at a pause, or before a second verdict on the same
@@ -24,21 +24,19 @@ from ganger.domain.describing.rejection_reasons import (
     attempt_reasons,
     message_reasons,
 )
+from ganger.domain.findings.finding import Stage
 from ganger.domain.log.events import GroupAttempted, VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.workloads.reporters.kai import is_gated_by_queue
-from ganger.domain.workloads.trimming.verdicts import ADMITTED
+from ganger.domain.workloads.queues.refusals import is_over_kai_queue
+from ganger.domain.workloads.trimming.verdicts import ADMITTED, GATED
 from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
+from ganger.history.times.moments import Moment
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster
 
 _VERDICT: Final = VerdictObserved.__name__
-
-_FIRST_STEP: Final = 2_000
-_LARGEST_STEP: Final = 64_000
-"""The positions that are read at once. The steps grow, since a page needs few and a count needs all."""
 
 _cached_message_reasons = lru_cache(maxsize=4096)(message_reasons)
 
@@ -48,7 +46,8 @@ _ERROR_REASONS: Final = ("SchedulerError", "PodGroupError", "CompositePodGroupEr
 class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A rejection. `at` is in microseconds, and `events` has the positions of all its events.
 
-    It has either ganger's `attempt`, with its findings, or the `verdicts` of another scheduler.
+    At the scheduling stage, it has either ganger's `attempt`, with its findings, or the `verdicts` of another
+    scheduler. At an earlier stage it has neither, and stands until its `end`, which is None if it lasts.
     """
 
     position: int
@@ -61,10 +60,18 @@ class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     events: Sequence[int]
     attempt: GroupAttempted | None = None
     verdicts: Sequence[VerdictObserved] = ()
+    stage: Stage = Stage.SCHEDULING
+    end: Moment | None = None
 
     @property
     def namespace(self) -> str:
         return self.gang.split("/")[1]
+
+    def stood_in(self, after: int, last: int) -> bool:
+        """Return True if the rejection belongs to the period that follows `after` and ends with `last`."""
+        if self.stage is Stage.SCHEDULING:
+            return after < self.position <= last
+        return self.position <= last and (self.end is None or self.end.position > after)
 
 
 class _Refusal(msgspec.Struct, frozen=True, gc=False):
@@ -100,13 +107,12 @@ class RejectionReader:
         self._findings_by_gang: dict[str, tuple[int, GroupAttempted, tuple[str, ...]]] = {}
         self._admissions_by_gang: dict[str, list[tuple[int, str]]] = {}
 
-    def read_all(self, after: int, last: int, *, newest_first: bool) -> Iterator[LoggedRejection]:
-        """Yield all rejections in a range, in order. The log is read only as far as they are consumed."""
-        for low, high in _split_range(max(after, self._start), last, newest_first=newest_first):
-            attempts = self._log.events_of_type(ATTEMPT, after=low, until=high)
-            verdicts = self._log.events_of_type(_VERDICT, after=low, until=high)
-            rejections = chain(self._from_attempts(attempts), self._from_verdicts(verdicts, low, high))
-            yield from sorted(rejections, key=attrgetter("position"), reverse=newest_first)
+    def read_beginning_in(self, after: int, last: int) -> Iterator[LoggedRejection]:
+        """Yield all rejections in a range that is not pruned, in no order."""
+        yield from self._from_attempts(self._log.events_of_type(ATTEMPT, after=after, until=last))
+        yield from self._from_verdicts(
+            self._log.events_of_type(_VERDICT, after=after, until=last), after, last
+        )
 
     def read_containing(
         self, events: Iterable[StoredEvent], after: int, last: int, *, newest_first: bool
@@ -206,7 +212,7 @@ class RejectionReader:
         if gang not in self._admissions_by_gang:
             self._admissions_by_gang[gang] = [
                 (stored.position, verdict.status)
-                for stored, verdict in _decode_verdicts(self._log.history(gang))
+                for stored, verdict in decode_verdicts(self._log.history(gang))
                 if verdict.condition == ADMITTED
             ]
         admissions = self._admissions_by_gang[gang]
@@ -230,37 +236,20 @@ class RejectionReader:
             outermost = refusal
 
 
-def _split_range(after: int, last: int, *, newest_first: bool) -> Iterator[tuple[int, int]]:
-    step = _FIRST_STEP
-    while after < last:
-        if newest_first:
-            yield max(after, last - step), last
-            last -= step
-        else:
-            yield after, min(after + step, last)
-            after += step
-        step = min(2 * step, _LARGEST_STEP)
-
-
 def _decode_refusals(events: Iterable[StoredEvent]) -> Iterator[_Refusal]:
     """Yield the verdicts that reject. Those on admission, eviction or a gate come from no attempt."""
-    for stored, verdict in _decode_verdicts(events):
+    for stored, verdict in decode_verdicts(events):
         is_unscheduled = verdict.status == "False" and verdict.condition.endswith("Scheduled")
-        if is_unscheduled and not _is_gated(verdict):
-            gang = verdict.subject if verdict.group is None else f"PodGroup/{verdict.group}"
-            yield _Refusal(
-                stored.position, stored.at, gang, verdict, _cached_message_reasons(verdict.message)
-            )
+        if is_unscheduled and verdict.reason != GATED and not is_over_kai_queue(verdict):
+            reasons = _cached_message_reasons(verdict.message)
+            yield _Refusal(stored.position, stored.at, gang_of_verdict(verdict), verdict, reasons)
 
 
-def _is_gated(verdict: VerdictObserved) -> bool:
-    """Return True for a scheduling gate or KAI's Queue. On a Pod, KAI puts its reason before the message."""
-    if verdict.reason == "SchedulingGated":
-        return True
-    return is_gated_by_queue(verdict.reason) or is_gated_by_queue(verdict.message.partition(":")[0])
+def gang_of_verdict(verdict: VerdictObserved) -> str:
+    return verdict.subject if verdict.group is None else f"PodGroup/{verdict.group}"
 
 
-def _decode_verdicts(events: Iterable[StoredEvent]) -> Iterator[tuple[StoredEvent, VerdictObserved]]:
+def decode_verdicts(events: Iterable[StoredEvent]) -> Iterator[tuple[StoredEvent, VerdictObserved]]:
     for stored in events:
         if stored.type == _VERDICT:
             verdict = EVENT_READER.decode_event(stored.type, stored.line).payload

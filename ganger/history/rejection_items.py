@@ -6,11 +6,11 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.findings.finding import Outlook
+from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD, kind_named
+from ganger.domain.kube.kinds import POD, find_kind
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import count_noun, plural
 from ganger.history.logged_rejections import LoggedRejection
 
 NOT_EXAMINED: Final = "not examined"
@@ -54,24 +54,30 @@ class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Rejection(msgspec.Struct, frozen=True, kw_only=True):
-    """A scheduler has tried a gang or a single Pod, and has not placed it."""
+    """A queue, the API server or a scheduler has refused a gang, a job or a single Pod."""
 
     position: int
-    """The position of the attempt, or of the first event in which another scheduler reports the rejection."""
+    """The position of the attempt, or of the first event that reports the rejection."""
     time: str
     """The time of that event, in RFC 3339."""
     namespace: str
     """The namespace of the gang."""
     gang: str
-    """The subject of the group, such as `PodGroup/default/train`, or of a Pod that has no group."""
+    """The subject of the group, such as `PodGroup/default/train`, or of a Pod that has no group. At the
+    stage `creation`, the subject of the job whose controller was refused."""
     scheduler: str
-    """The name of the cluster's scheduler, or `ganger VERSION, rules N`."""
+    """Who refused: a scheduler's name, `kueue`, `kube-apiserver`, or `ganger VERSION, rules N`."""
     outcome: str
-    """`unschedulable`, `error`, or `waitingOnPreemption` if ganger waits for evicted Pods to end."""
+    """`unschedulable` or `error` from a scheduler, and `refused` at the other stages. It is
+    `waitingOnPreemption` if ganger or Kueue waits for evicted Pods to end."""
     reasons: tuple[str, ...]
     """The reasons, such as `Insufficient cpu`, in alphabetical order."""
     message: str
-    """The scheduler's whole message about one of the Pods, or else about the group."""
+    """The whole message about one of the Pods, or else about the group. Of repeats, it is the first."""
+    stage: str = Stage.SCHEDULING.value
+    """`queue` for Kueue and the queues of Volcano and KAI, `creation` for the API server, or `scheduling`."""
+    until: str | UnsetType | None = UNSET
+    """When the refusal ended, in RFC 3339; None if it still stands. Left out at the stage `scheduling`."""
     fitted: int | None = None
     """How many members ran or fitted before the scheduler gave up. None if the scheduler does not say."""
     members: int | None = None
@@ -111,10 +117,10 @@ class RejectionPage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
-    """The rejections of one cause, reason, namespace, job or gang."""
+    """The rejections of one cause, reason, stage, namespace, job or gang."""
 
     name: str
-    """The cause's code, the reason, the namespace, or the subject of the job or gang; or `not examined`."""
+    """The cause's code, the reason, stage or namespace, the job's or gang's subject, or `not examined`."""
     rejections: int
     """The number of rejections. A rejection with several reasons counts for each reason."""
     gangs: int
@@ -128,10 +134,10 @@ class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True):
-    """Rejections, counted by cause, reason, namespace, job or gang."""
+    """Rejections, counted by cause, reason, stage, namespace, job or gang."""
 
     by: str
-    """`reason`, `namespace`, `gang`, `job` or `cause`."""
+    """`reason`, `namespace`, `gang`, `job`, `cause` or `stage`."""
     items: tuple[RejectionCount, ...]
     """The counts, with the most rejections first."""
     rejections: int
@@ -154,6 +160,9 @@ class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True):
 
 def to_item(rejection: LoggedRejection, cause: RejectionCause | UnsetType | None) -> Rejection:
     gang = Ref.parse(rejection.gang)
+    kind = find_kind(gang.kind)
+    resource = plural(gang.kind).lower() if kind is None else kind.plural
+    until = None if rejection.end is None else rfc3339_micro(rejection.end.now)
     fit = _fit_of(rejection)
     return Rejection(
         position=rejection.position,
@@ -164,10 +173,12 @@ def to_item(rejection: LoggedRejection, cause: RejectionCause | UnsetType | None
         outcome=rejection.outcome,
         reasons=rejection.reasons,
         message=rejection.message,
+        stage=rejection.stage.value,
+        until=UNSET if rejection.stage is Stage.SCHEDULING else until,
         fitted=fit.fitted,
         members=fit.members,
         minimum=fit.minimum,
-        history=f"/ganger/v1/namespaces/{gang.namespace}/{kind_named(gang.kind).plural}/{gang.name}/history",
+        history=f"/ganger/v1/namespaces/{gang.namespace}/{resource}/{gang.name}/history",
         cause=cause,
     )
 
@@ -179,6 +190,8 @@ class _Fit(NamedTuple):
 
 
 def _fit_of(rejection: LoggedRejection) -> _Fit:
+    if rejection.stage is not Stage.SCHEDULING:
+        return _Fit()
     if rejection.gang.startswith(f"{POD.name}/"):
         return _Fit(0, 1, 1)
     if rejection.attempt is not None and rejection.attempt.groups:

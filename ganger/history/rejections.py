@@ -1,6 +1,6 @@
 """The rejections in a log, as pages or as counts. The route, the command and `ganger.open` all ask here.
 
-This module reads only events. Causes and jobs need past States, and come from an `Examiner`.
+Causes and jobs need a past State for each wait, and come from an `Examiner`.
 """
 
 from collections import Counter, defaultdict
@@ -12,12 +12,12 @@ from typing import Final, Protocol, TypeAlias
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.findings.finding import Outlook
+from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import first_few, nearest_name
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.gaps import gap_notes
-from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.rejection_items import (
     NOT_EXAMINED,
     Rejection,
@@ -27,19 +27,19 @@ from ganger.history.rejection_items import (
     RejectionPage,
     to_item,
 )
+from ganger.history.rejections_of_period import RejectionsOfPeriod
 from ganger.history.selection import (
     EventSelection,
     describe_log_start,
     invalid_value_error,
-    object_events,
     parse_period,
-    require_schedulable,
 )
 from ganger.history.times.moments import log_start_time
 from ganger.history.times.present import stopped_recorder_notes
 from ganger.worker.cluster import Cluster
 
-GROUPINGS: Final = ("reason", "namespace", "gang", "job", "cause")
+GROUPINGS: Final = ("reason", "namespace", "gang", "job", "cause", "stage")
+STAGES: Final = (Stage.QUEUE.value, Stage.CREATION.value, Stage.SCHEDULING.value)
 
 DEFAULT_DEADLINE_S: Final = 10
 """The time for examining rejections on a server, and for a table whose reader has not asked for causes."""
@@ -49,8 +49,8 @@ LONGEST_SERVER_DEADLINE_S: Final = 50
 _MOST_EXAMINED: Final = 16_000
 
 WAITING_NOTE: Final = (
-    "A gang that is gated or waits for quota has no rejection, and a scheduler may not repeat an old "
-    "rejection. For all jobs that waited at a time, run `ganger why -A --at TIME`."
+    "A job that nobody has tried has no rejection, and a scheduler may not repeat an old rejection. "
+    "For all jobs that waited at a time, run `ganger why -A --at TIME`."
 )
 SNAPSHOT_NOTE: Final = (
     "This source has only the last rejection of each gang, with the time at which the cluster was read. "
@@ -63,7 +63,8 @@ PARTIAL_NOTE: Final = "These are only the rejections of the namespaces in which 
 class RejectionFilter(EventSelection):
     """The rejections to select. None selects all.
 
-    `reason` is a whole reason, and `cause` a code of `why`, in upper or lower case.
+    `reason` is a whole reason, and `cause` a code of `why`, in upper or lower case. `stage` is one of
+    `STAGES`.
 
     The two functions are for a reader of some namespaces. `redact` hides the names of other tenants in a
     reason before it is compared or counted, so that a filter cannot confirm a guess.
@@ -72,6 +73,7 @@ class RejectionFilter(EventSelection):
     namespace: str | None = None
     reason: str | None = None
     cause: str | None = None
+    stage: str | None = None
     can_see_namespace: Callable[[str], bool] | None = None
     redact: Callable[[str], str] | None = None
 
@@ -210,6 +212,8 @@ def _counted_names(
         return (cause.code,)
     if by == "job":
         return (job or NOT_EXAMINED,)
+    if by == "stage":
+        return (rejection.stage.value,)
     if by == "reason":
         return rejection.reasons
     return (rejection.namespace if by == "namespace" else rejection.gang,)
@@ -245,15 +249,13 @@ class _Tally:
 
 def select_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging) -> Iterator[LoggedRejection]:
     period = parse_period(cluster, wanted)
-    after = max(period.after, paging.after)
-    last = period.last if paging.before is None else min(period.last, paging.before - 1)
-    reader = RejectionReader(cluster)
+    if wanted.stage and wanted.stage not in STAGES:
+        raise invalid_value_error("stage", wanted.stage, f"must be one of {', '.join(STAGES)}")
+    positions = range(paging.after + 1, paging.before or period.last + 1)
+    reader = RejectionsOfPeriod(cluster, [wanted.stage] if wanted.stage else STAGES, period, positions)
     if wanted.object is None:
-        rejections = reader.read_all(after, last, newest_first=paging.newest_first)
-    else:
-        require_schedulable(wanted.object)
-        events = object_events(cluster, wanted.object)
-        rejections = reader.read_containing(events, after, last, newest_first=paging.newest_first)
+        return filter_rejections(reader.read_all(newest_first=paging.newest_first), wanted)
+    rejections = reader.read_of_object(wanted.object, newest_first=paging.newest_first)
     return filter_rejections(rejections, wanted)
 
 

@@ -107,6 +107,7 @@ class ClusterQuestions(ABC):
         until: When | None = None,
         reason: str | None = None,
         cause: str | None = None,
+        stage: str | None = None,
         explain: bool = False,
         deadline: float | None = None,
     ) -> RejectionPage: ...
@@ -122,6 +123,7 @@ class ClusterQuestions(ABC):
         until: When | None = None,
         reason: str | None = None,
         cause: str | None = None,
+        stage: str | None = None,
         explain: bool = False,
         deadline: float | None = None,
     ) -> RejectionCounts: ...
@@ -136,20 +138,27 @@ class ClusterQuestions(ABC):
         until: When | None = None,
         reason: str | None = None,
         cause: str | None = None,
+        stage: str | None = None,
         explain: bool = False,
         deadline: float | None = None,
     ) -> RejectionPage | RejectionCounts:
         """List the rejections of all namespaces, of one, or of a job, a group or a Pod, oldest first.
 
-        With `by`, which is `cause`, `reason`, `namespace`, `job` or `gang`, count them instead. With
-        `explain`, each item has the `cause` that `why` finds, or None after `deadline` seconds.
+        `stage` is `queue`, `creation` or `scheduling`. With `by`, which is `cause`, `reason`, `stage`,
+        `namespace`, `job` or `gang`, count them instead. With `explain`, each item has the `cause` that `why`
+        finds, or None after `deadline` seconds.
         """
         from ganger.history.rejections import WHOLE_LIST, RejectionFilter
 
         with silence_cli_output():
             period = _parse_period(since, until)
         wanted = RejectionFilter(
-            since=period.since, until=period.until, namespace=namespace, reason=reason, cause=cause
+            since=period.since,
+            until=period.until,
+            namespace=namespace,
+            reason=reason,
+            cause=cause,
+            stage=stage,
         )
         if name is None:
             with self._locked_backend() as questions:

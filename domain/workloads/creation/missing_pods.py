@@ -1,8 +1,7 @@
 """The Pods that a job has yet to create, and the refusals that its controllers got when they tried."""
 
-import re
 from collections.abc import Mapping
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.structs import decode
@@ -10,10 +9,14 @@ from ganger.domain.admission.priority import default_priority_class_name
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import plural
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
-from ganger.domain.workloads.creation.refusals import CreationRefusal, parse_creation_refusal
+from ganger.domain.workloads.creation.refusals import (
+    CreationRefusal,
+    is_duplicate_creation,
+    parse_creation_refusal,
+    refusal_in_status,
+)
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import PodRole
@@ -95,29 +98,12 @@ def _creation_refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...
         next(filter(None, map(parse_creation_refusal, events_of_job(state, job, part.uid))), None)
         for part in job.parts
     )
-    words = (part.facts.operator_status for part in job.parts if part.facts and not part.facts.has_ended)
-    in_status = (parse_creation_refusal(word.said) for word in words if word and word.said)
+    in_status = (refusal_in_status(part.facts) for part in job.parts)
     return (*(each for each in newest if each and each.said.last >= created), *filter(None, in_status))
-
-
-# The Events about the objects of a job, without the refusals that mean nothing.
-
-
-_EXISTS: Final = re.compile(r'([a-z]+)[\w.]* "([^"]+)" already exists$')
 
 
 def events_of_job(state: State, job: JobView, uid: str) -> list[Quoted]:
     """Return the Events about the object with `uid` in the namespace of `job`, the newest first."""
     every = events_about(state, job.ref.namespace, uid)
-    return [each for each in every if not _is_duplicate_creation(job, each.message)]
-
-
-def _is_duplicate_creation(job: JobView, message: str) -> bool:
-    """Whether a message only says that child objects of the job "already exist", which is harmless.
-
-    A controller with a stale cache tries to create them twice.
-    """
-    if not message.endswith("already exists"):
-        return False
-    own = {(plural(part.ref.kind).lower(), part.ref.name) for part in job.parts[1:]}
-    return all(found and found.groups() in own for found in map(_EXISTS.search, message.splitlines()))
+    children = [part.ref for part in job.parts[1:]] if every else []
+    return [each for each in every if not is_duplicate_creation(each.message, children)]

@@ -5,6 +5,7 @@ Events about an object are found without a search, and there cannot be more.
 """
 
 import re
+from collections.abc import Mapping
 from typing import Any, Final
 
 from ganger.domain.findings.finding import Quoted
@@ -48,11 +49,15 @@ def stored_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]
     return [kept[key].manifest for slot in _SLOT_NAMES if (key := stem + slot) in kept]
 
 
+def quote_stored_event(stored: Mapping[str, Any]) -> Quoted:
+    named = {**stored, "by": stored["by"] or _UNNAMED}
+    return Quoted(**{name: named[name] for name in Quoted.__struct_fields__})
+
+
 def events_about(state: State, namespace: str, uid: str, *, with_notes: bool = False) -> list[Quoted]:
     """Return the stored Events about an object, the newest first."""
     stored = (each for each in stored_events(state, namespace, uid) if with_notes or "isNote" not in each)
-    found = (each | {"by": each["by"] or _UNNAMED} for each in stored)
-    said = (Quoted(**{name: each[name] for name in Quoted.__struct_fields__}) for each in found)
+    said = map(quote_stored_event, stored)
     return sorted(said, key=lambda each: (-each.last, -each.since, each.reason, each.message))
 
 

@@ -10,7 +10,7 @@ from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
-from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, Paging, RejectionFilter
+from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, STAGES, Paging, RejectionFilter
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery
@@ -24,6 +24,7 @@ from ganger.questions.targets import NameQuery
 @click.option("--until", type=MomentParam(), help="End at this position, time or age.")
 @click.option("--reason", metavar="TEXT", help="Print only rejections with this reason ('Insufficient cpu').")
 @click.option("--cause", metavar="CODE", help="Print only rejections with this cause (scheduling.taints).")
+@click.option("--stage", type=click.Choice(STAGES), help="Print only the rejections at this stage.")
 @click.option(
     "--explain/--no-explain",
     default=None,
@@ -57,6 +58,7 @@ def command(
     until: str | None,
     reason: str | None,
     cause: str | None,
+    stage: str | None,
     explain: bool | None,
     deadline: float | None,
     by: str | None,
@@ -67,16 +69,17 @@ def command(
 ) -> None:
     """List the rejections of gangs and Pods with their causes, or count them.
 
-    These are ganger's failed attempts, and in a record the rejections by the cluster's own scheduler. A name
-    selects a job, a Pod, or a group with its tree. A gang that is gated or waits for quota has no rejection:
-    `ganger why -A --at TIME` lists all jobs that waited.
+    Whoever refuses a job rejects it: a queue of Kueue, Volcano or KAI, the API server when a controller
+    creates its Pods, or a scheduler. A name selects a job, a Pod, or a group with its tree.
     """
     if explain is None and output is None and not (by or cause):
         explain = True
         deadline = DEFAULT_DEADLINE_S if deadline is None else deadline
     target = NameQuery(words, namespace, options.is_option_given("namespace")) if words else None
     only_namespace = None if all_namespaces or words else namespace
-    wanted = RejectionFilter(since=since, until=until, namespace=only_namespace, reason=reason, cause=cause)
+    wanted = RejectionFilter(
+        since=since, until=until, namespace=only_namespace, reason=reason, cause=cause, stage=stage
+    )
     paging = Paging(limit=limit, newest_first=order == "newest")
     with open_question_backend(settings, server) as questions:
         answer = questions.rejections(

@@ -95,6 +95,7 @@ class RemoteQuestions:
             "until": wanted.until,
             "reason": wanted.reason,
             "cause": wanted.cause,
+            "stage": wanted.stage,
             "explain": "true" if explain else None,
         }
         if target is None:

@@ -10,7 +10,9 @@ from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.csv_table import format_csv
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing_table
-from ganger.domain.kube.times import truncate_to_seconds
+from ganger.domain.findings.finding import Stage
+from ganger.domain.kube.ages import format_age
+from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
 from ganger.history.rejection_items import (
     NOT_EXAMINED,
     Rejection,
@@ -73,32 +75,56 @@ def _describe_total(counts: RejectionCounts) -> str:
 
 
 def _add_rejections(page: TextLines, rejections: tuple[Rejection, ...]) -> None:
-    headers = ("POSITION", "TIME", "GANG", "SCHEDULER")
-    if all(each.cause is UNSET for each in rejections):
-        rows = [[*_first_cells(each), _describe_reasons(each)] for each in rejections]
-        add_listing_table(page, (*headers, "REASONS"), rows, align="><<<~", spare=("SCHEDULER",))
-        return
+    """Only a table with refusals by a queue or the API server needs their stage and their duration."""
+    is_explained = any(each.cause is not UNSET for each in rejections)
+    stages = {each.stage for each in rejections}
+    headers = ["POSITION", "TIME", "GANG"]
+    headers += ["SCHEDULER"] if stages <= {Stage.SCHEDULING} else ["STAGE", "BY", "STOOD"]
+    if is_explained:
+        headers += ["FIT", "OUTLOOK", "CAUSE"] if Stage.SCHEDULING in stages else ["OUTLOOK", "CAUSE"]
+    headers.append("REASONS")
     rows = []
     told: set[RejectionCause] = set()
     for each in rejections:
-        rows.append(
-            [*_first_cells(each), each.fit or "-", *_cause_cells(each, told), _describe_reasons(each)]
-        )
+        cells = _cells_by_header(each, told)
+        rows.append([cells[header] for header in headers])
         if each.cause and not page.screen.is_pipe:  # for grep, each line is complete
             told.add(each.cause)
+    alignments = {"POSITION": ">", "CAUSE" if is_explained else "REASONS": "~"}
+    spare = ("SCHEDULER", "REASONS", "FIT", "BY", "TIME") if is_explained else ("SCHEDULER", "BY")
     add_listing_table(
         page,
-        (*headers, "FIT", "OUTLOOK", "CAUSE", "REASONS"),
+        headers,
         rows,
-        align="><<<<<~<",
-        spare=("SCHEDULER", "REASONS", "FIT", "TIME"),
+        align="".join(alignments.get(header, "<") for header in headers),
+        spare=[header for header in spare if header in headers],
     )
 
 
-def _first_cells(rejection: Rejection) -> list[Cell]:
-    scheduler_without_version = rejection.scheduler.partition(" ")[0]
-    time = truncate_to_seconds(rejection.time)
-    return [str(rejection.position), (time, FAINT), rejection.gang, scheduler_without_version]
+def _cells_by_header(rejection: Rejection, told: set[RejectionCause]) -> dict[str, Cell]:
+    name_without_version = rejection.scheduler.partition(" ")[0]
+    outlook, cause = _cause_cells(rejection, told)
+    return {
+        "POSITION": str(rejection.position),
+        "TIME": (truncate_to_seconds(rejection.time), FAINT),
+        "GANG": rejection.gang,
+        "SCHEDULER": name_without_version,
+        "STAGE": rejection.stage,
+        "BY": name_without_version,
+        "STOOD": _describe_duration(rejection),
+        "FIT": rejection.fit or "-",
+        "OUTLOOK": outlook,
+        "CAUSE": cause,
+        "REASONS": _describe_reasons(rejection),
+    }
+
+
+def _describe_duration(rejection: Rejection) -> str:
+    if rejection.until is UNSET:
+        return "-"
+    if rejection.until is None:
+        return "ongoing"
+    return format_age(rejection.time, parse_rfc3339(rejection.until))
 
 
 def _describe_reasons(rejection: Rejection) -> str:
@@ -124,12 +150,13 @@ def rejections_csv(answer: RejectionPage | RejectionCounts, *, has_causes: bool 
         names = ("rejections", "gangs", "jobs", "stuck") if answer.by == "cause" else ("rejections", "gangs")
         counts = map(to_builtins, answer.items)
         return format_csv((answer.by, *names), ([each["name"], *map(each.get, names)] for each in counts))
-    fields = (*_CSV_FIELDS, *_EXPLAINED_CSV_FIELDS) if has_causes else _CSV_FIELDS
+    fields = (*_CSV_FIELDS, *(_EXPLAINED_CSV_FIELDS if has_causes else ()), "stage", "until")
     return format_csv(fields, (map(_csv_values(each).get, fields) for each in answer.items))
 
 
 def _csv_values(rejection: Rejection) -> dict[str, str | int | None]:
     values = asdict(rejection) | {"reasons": "; ".join(rejection.reasons), "cause": NOT_EXAMINED}
+    values["until"] = rejection.until or None
     if cause := rejection.cause:
         values.update(
             job=cause.job,

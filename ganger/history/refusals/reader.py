@@ -1,0 +1,90 @@
+"""Finds the rejections by queues and by the API server that stood in a period.
+
+A rejection that begins in the period has an event there. An older one may have none, so its gang is found in
+the State at the period's start. Each gang is then read whole, so a rejection is the same in each period.
+"""
+
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.finding import Stage
+from ganger.domain.log.events import ObjectObserved, VerdictObserved
+from ganger.domain.state.state import State
+from ganger.history.history import pod_pending_periods
+from ganger.history.logged_rejections import LoggedRejection
+from ganger.history.refusals import by_api_server, by_queues
+from ganger.store.chain import StoredEvent
+from ganger.worker.cluster import Cluster
+
+
+class _Refuser(NamedTuple):
+    """How to find the gangs that may be refused at a stage, and how to read the rejections of one gang."""
+
+    event_type: str
+    gangs_in_events: Callable[[Iterable[StoredEvent]], Iterable[str]]
+    gangs_in_state: Callable[[State], Iterable[str]]
+    read_rejections: Callable[[Cluster, str], list[LoggedRejection]]
+
+
+_REFUSERS: Final = {
+    Stage.QUEUE: _Refuser(
+        VerdictObserved.__name__,
+        by_queues.gangs_in_events,
+        by_queues.gangs_in_state,
+        by_queues.read_rejections,
+    ),
+    Stage.CREATION: _Refuser(
+        ObjectObserved.__name__,
+        by_api_server.jobs_in_events,
+        by_api_server.jobs_in_state,
+        by_api_server.read_rejections,
+    ),
+}
+
+
+class RefusalReader:
+    """Reads the rejections of some `stages` for one question. Only a real cluster's log has any."""
+
+    def __init__(self, cluster: Cluster, stages: Container[str]) -> None:
+        self._cluster = cluster
+        is_real = cluster.state.observed is not None
+        self._refusers = [each for stage, each in _REFUSERS.items() if is_real and stage in stages]
+        self._rejections: dict[tuple[_Refuser, str], list[LoggedRejection]] = {}
+
+    def read_beginning_in(self, after: int, last: int) -> Iterator[LoggedRejection]:
+        """Yield the rejections whose positions are after `after` and up to `last`, in no order."""
+        for refuser in self._refusers:
+            events = self._cluster.log.events_of_type(refuser.event_type, after=after, until=last)
+            rejections = self._rejections_of(refuser, refuser.gangs_in_events(events))
+            yield from (each for each in rejections if after < each.position <= last)
+
+    def read_standing_at(self, position: int) -> Iterator[LoggedRejection]:
+        """Yield the rejections that had begun at `position` and had not ended, in no order."""
+        if not self._refusers:
+            return
+        state = self._cluster.state_at(position)
+        for refuser in self._refusers:
+            rejections = self._rejections_of(refuser, refuser.gangs_in_state(state))
+            yield from (each for each in rejections if each.stood_in(position, position))
+
+    def read_containing(self, events: Sequence[StoredEvent]) -> Iterator[LoggedRejection]:
+        """Yield the rejections to which one of `events` belongs, in no order."""
+        positions = {event.position for event in events}
+        for refuser in self._refusers:
+            rejections = self._rejections_of(refuser, refuser.gangs_in_events(events))
+            yield from (each for each in rejections if not positions.isdisjoint(each.events))
+
+    def read_of_member(self, pod_events: Sequence[StoredEvent]) -> Iterator[LoggedRejection]:
+        """Yield the rejections of a Pod's gang by its queue that stood while the Pod was pending."""
+        if (queues := _REFUSERS[Stage.QUEUE]) not in self._refusers:
+            return
+        for pending in pod_pending_periods(pod_events):
+            last = pending.end or self._cluster.log.head().position
+            rejections = self._rejections_of(queues, [f"PodGroup/{pending.group}"])
+            yield from (each for each in rejections if each.stood_in(pending.start, last))
+
+    def _rejections_of(self, refuser: _Refuser, gangs: Iterable[str]) -> Iterator[LoggedRejection]:
+        for gang in dict.fromkeys(gangs):
+            if (refuser, gang) not in self._rejections:
+                self._rejections[refuser, gang] = refuser.read_rejections(self._cluster, gang)
+            yield from self._rejections[refuser, gang]
