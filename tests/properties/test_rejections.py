@@ -15,7 +15,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.log.events import GroupAttempted, SchedulerConfigured
 from ganger.domain.log.upcasters import encode_event_for_append
-from ganger.history import logged_rejections
+from ganger.history import rejections_of_period
 from ganger.history.rejections import Paging, RejectionFilter, find_rejections
 from ganger.replay.exporting.retention import prune
 from ganger.store.files.archive import export_log
@@ -196,7 +196,7 @@ def test_rejections_agree_with_a_scan_of_the_exported_log(new_log, make_cluster,
     questions = [(RejectionFilter(), scanned), *(draw_filter(random, events, scanned) for _ in range(8))]
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(logged_rejections, "_FIRST_STEP", random.randint(5, 50))
+        patch.setattr(rejections_of_period, "_FIRST_STEP", random.randint(5, 50))
         for wanted, selected in questions:
             expected = [each[:4] for each in selected]
             limit = random.randint(1, 3) + len(selected) // 5

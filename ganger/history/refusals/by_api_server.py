@@ -85,29 +85,39 @@ def read_rejections(cluster: Cluster, job: str) -> list[LoggedRejection]:
     sources = map(ev.subject_of_read_object, _possible_reports(log.history(job)))
     histories = log.events_with_their_subject(sorted({*subjects, *sources}), until=log.head().position)
     events = sorted({event for _, event in histories})
-    follower = _JobFollower(cluster, job, subjects, events)
-    for stored in events:
-        follower.apply(stored)
+    payloads = {each: EVENT_READER.decode_event(each.type, each.line).payload for each in events}
+    follower = _JobFollower(cluster, job, subjects, payloads)
+    for stored, payload in payloads.items():
+        follower.apply(stored, payload)
     return follower.refusals.rejections
 
 
 class _JobFollower:
+    """A list brings Events, Pods and jobs in any order, so the follower looks ahead in all `payloads`."""
+
     def __init__(
-        self, cluster: Cluster, job: str, subjects: Sequence[str], events: Iterable[StoredEvent]
+        self, cluster: Cluster, job: str, subjects: Sequence[str], payloads: Mapping[StoredEvent, ev.Payload]
     ) -> None:
         self.refusals = StandingRefusals(job, Stage.CREATION)
         self._job = job
         self._children = [Ref.parse(each) for each in subjects if each != job]
         self._kinds = DeclaredKinds(cluster)
         self._delay_us = 0 if is_dump(cluster, cluster.state) else MAX_PAUSE_US
-        self._creation_by_position = dict(_creation_times(events))
+        self._creation_by_position = {
+            stored.position: parse_time_or(read_metadata(added.object).creation_timestamp, stored.at)
+            for stored, added in payloads.items()
+            if isinstance(added, ev.PodAdded)
+        }
+        self._read_uids = {each.uid for each in payloads.values() if isinstance(each, ev.ObjectObserved)}
+        read_kinds = (kind.partition(".")[0] for kind in list(cluster.state.read_objects))
+        self._is_kind_read = Ref.parse(job).kind in read_kinds
         self._facts: JobFacts | None = None
         self._gone_uids: set[str] = set()
         self._active_pods: set[str] = set()
         self._last_created = self._last_refused = 0
 
-    def apply(self, stored: StoredEvent) -> None:
-        match payload := EVENT_READER.decode_event(stored.type, stored.line).payload:
+    def apply(self, stored: StoredEvent, payload: ev.Payload) -> None:
+        match payload:
             case ev.ObjectObserved(kind=KUBE_EVENT.name):
                 self._apply_kube_event(stored, payload)
             case ev.ObjectObserved() if ev.subject_of_read_object(payload) == self._job:
@@ -179,21 +189,15 @@ class _JobFollower:
             self.refusals.add(_to_report(stored, source, refusal))
 
     def _refusal_in(self, kube_event: Mapping[str, Any]) -> CreationRefusal | None:
-        """An object that was not read may be no job, so its Event must have a job controller's reason."""
+        """Events outlive their job. An object of an unread kind is a job only if it behaves like a job."""
         said = quote_stored_event(kube_event)
-        is_job = self._facts or self._children or said.reason.startswith("FailedCreate")
+        if self._is_kind_read:
+            is_job = kube_event["about"]["uid"] in self._read_uids
+        else:
+            is_job = bool(self._children) or said.reason.startswith("FailedCreate")
         if not is_job or "isNote" in kube_event or is_duplicate_creation(said.message, self._children):
             return None
         return parse_creation_refusal(said)
-
-
-def _creation_times(events: Iterable[StoredEvent]) -> Iterator[tuple[int, int]]:
-    """Yield the position and the `creationTimestamp` of each new Pod."""
-    for stored in events:
-        if stored.type == ev.PodAdded.__name__:
-            added = EVENT_READER.decode_event(stored.type, stored.line).payload
-            assert isinstance(added, ev.PodAdded)
-            yield stored.position, parse_time_or(read_metadata(added.object).creation_timestamp, stored.at)
 
 
 def _to_report(stored: StoredEvent, source: str, refusal: CreationRefusal) -> Report:

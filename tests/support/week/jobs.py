@@ -204,6 +204,7 @@ class QueuedJob(Job, played.QueuedJob):
                 f"couldn't assign flavors to pod set main: insufficient unused quota for {GPU} in flavor gpu"
             )
             self.cluster.set_condition(self.workload, "QuotaReserved", False, "Pending", message)
+            self.truth.refusals.append(("queue", self.cluster.now))
 
     def admit(self):
         if self._evictions:

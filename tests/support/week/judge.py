@@ -170,7 +170,8 @@ def check_page(judge, job):
 
 def check_timeline(judge, job):
     period = {"since": timestamp(job.created - 1), "until": rfc3339_micro(int(judge.truth.now * SECOND))}
-    rejections = judge.answers.get("rejections", object=job.subject, limit=1000, **period)["items"]
+    of_schedulers = {"stage": "scheduling", "limit": 1000, **period}
+    rejections = judge.answers.get("rejections", object=job.subject, **of_schedulers)["items"]
     if job.rejections is not None and not job.lag:
         times = {timestamp(time_of(each["time"])) for each in rejections}
         yield "times of rejections", sorted(map(timestamp, job.rejections)), sorted(times)
@@ -179,11 +180,39 @@ def check_timeline(judge, job):
     subject = _scheduled_subject(job)
     timeline = judge.answers.get("timeline", object=subject, points=2, **period)
     if subject != job.subject:
-        rejections = judge.answers.get("rejections", object=subject, limit=1000, **period)["items"]
+        rejections = judge.answers.get("rejections", object=subject, **of_schedulers)["items"]
     failed = [each["position"] for each in timeline["attempts"] if each["outcome"] != "scheduled"]
     yield "failed attempts", sorted(each["position"] for each in rejections), failed
     for held in timeline["held"]:
         yield from _check_holder(judge, held)
+
+
+def check_refusals(judge):
+    """Each true refusal lies in a rejection. That begins with a true refusal, and ends before a Pod comes."""
+    for stage in ("queue", "creation"):
+        items = judge.answers.get("rejections", stage=stage, limit=1000)["items"]
+        spans = defaultdict(list)
+        for item in items:
+            name = item["gang"].rpartition("/")[2]
+            name = name if stage == "creation" else name.removeprefix("job-").rpartition("-")[0]
+            spans[item["namespace"], name].append(
+                (time_of(item["time"]), time_of(item["until"]) if item["until"] else NEVER)
+            )
+        for job in judge.jobs:
+            own = [each for each in spans[job.namespace, job.name] if job.created <= each[0] <= job.deleted]
+            times = [at for each, at in job.refusals if each == stage]
+            if not job.lag:
+                yield from (
+                    (job, f"{fact} ({stage})", *values) for fact, *values in _check_spans(job, own, times)
+                )
+
+
+def _check_spans(job, spans, times):
+    missing = [at for at in times if not any(begin <= at <= end for begin, end in spans)]
+    yield "refusals without a rejection", [], missing
+    yield "rejections without a refusal", [], [begin for begin, _ in spans if begin not in times]
+    ends = [job.admitted, job.deleted, *(pod.created for pod in job.pods)]
+    yield "ends within a rejection", [], [at for at in ends for begin, end in spans if begin < at < end]
 
 
 def _scheduled_subject(job):
@@ -404,5 +433,10 @@ JOB_CHECKS = {
     "timeline": check_timeline,
     "blame": check_blame,
 }
-CLUSTER_CHECKS = {"report": check_report, "plan": check_plan, "whatif": check_whatif}
+CLUSTER_CHECKS = {
+    "report": check_report,
+    "plan": check_plan,
+    "whatif": check_whatif,
+    "refusals": check_refusals,
+}
 COMMANDS = (*JOB_CHECKS, *CLUSTER_CHECKS)

@@ -94,7 +94,7 @@ def _questions_on_operations(seed, store, folder):
     since, cut = random.choices(truth.quiet_times[:-1], k=2)
     yield *stores[seed % 2], truth, {"changes"}, {"since": truth.began, "later": later}
     name, other = stores[1 - seed % 2]
-    yield f"{name} since {timestamp(since)}", other, later, {"changes"}, {"since": since}
+    yield f"{name} since {timestamp(since)}", other, later, {"changes", "refusals"}, {"since": since}
     _prune(store, cut, later.now)
     yield f"pruned at {timestamp(cut)}", path, truth, {"changes"}, {"since": cut, "cut": cut, "later": later}
 

@@ -54,6 +54,7 @@ def _create_pods(cluster, job):
         f"requested: {GPU_QUOTA}={job.truth.pod_gpus}, used: {GPU_QUOTA}={used}, limited: {GPU_QUOTA}={quota}"
     )
     cluster.emit(job.job, "job-controller", "FailedCreate", message, level="Warning")
+    job.truth.refusals.append(("creation", cluster.now))
 
 
 def update_quota_status(cluster, namespace):

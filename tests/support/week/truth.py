@@ -127,6 +127,8 @@ class TrueJob:
     resumptions: list[float] = field(default_factory=list)
     rejections: set[float] | None = field(default_factory=set)
     """When a scheduler refused its Pods. None if the week does not play the scheduler."""
+    refusals: list[tuple[str, float]] = field(default_factory=list)
+    """The stage and the time of each refusal by Kueue or by the API server."""
     is_too_large: bool = False
     lag: float = 0
     """By how much the log may misdate what happened to it, as in a gap."""
