@@ -167,6 +167,7 @@ class _JobFollower:
             self.refusals.withdraw(self._job, stored)
 
     def _apply_kube_event(self, stored: StoredEvent, seen: ev.ObjectObserved) -> None:
+        """A list also brings the Events of refusals that are long over. They count only if the job failed."""
         if self._job not in _reported_job(seen.kind, seen.key, bytes(seen.object)):
             return
         source = ev.subject_of_read_object(seen)
@@ -176,17 +177,17 @@ class _JobFollower:
             self.refusals.withdraw(source, stored)  # another Event has taken its slot
             return
         refused = refusal.said.last
-        created = self._creation_by_position.values()
-        if any(refused < each <= stored.at - self._delay_us for each in created):
-            return  # a list has brought the Event of a refusal that was long over
-        is_outdated = refused < max(self._last_created, self._last_refused)
+        recently = stored.at - self._delay_us
+        is_outdated = refused < max(self._last_created, self._last_refused) or any(
+            refused < created <= recently for created in self._creation_by_position.values()
+        )
         has_recovered = refused <= self._last_created and self._has_all_pods
         is_deleted = kube_event["about"]["uid"] in self._gone_uids
-        if is_outdated or has_recovered or is_deleted or self._wants_no_pods:
-            self.refusals.add_late(_to_report(stored, source, refusal))
-        else:
+        if not (is_outdated or has_recovered or is_deleted or self._wants_no_pods):
             self._last_refused = refused
             self.refusals.add(_to_report(stored, source, refusal))
+        elif refused > recently or (self._facts and self._facts.failed and not is_outdated):
+            self.refusals.add_late(_to_report(stored, source, refusal))
 
     def _refusal_in(self, kube_event: Mapping[str, Any]) -> CreationRefusal | None:
         """Events outlive their job. An object of an unread kind is a job only if it behaves like a job."""
