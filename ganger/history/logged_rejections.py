@@ -73,6 +73,10 @@ class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
             return after < self.position <= last
         return self.position <= last and (self.end is None or self.end.position > after)
 
+    def while_standing(self, position: int) -> int:
+        """Return `position`, or the last position at which the refusal stood if it has ended by then."""
+        return position if self.end is None else min(position, max(self.end.position - 1, self.position))
+
 
 class _Refusal(msgspec.Struct, frozen=True, gc=False):
     """A verdict by which another scheduler rejects a Pod or a group."""

@@ -6,7 +6,6 @@ from typing import Final
 
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.refusals.reader import RefusalReader
 from ganger.history.selection import Period, object_events, require_schedulable
@@ -46,8 +45,7 @@ class RejectionsOfPeriod:
         require_schedulable(ref)
         events = sorted(set(object_events(self._cluster, ref)))
         rejections = list(self._by_others.read_containing(events))
-        if ref.kind == POD.name:
-            rejections += self._by_others.read_of_member(events)
+        rejections += self._by_others.read_of_related(ref, events)
         if self._by_schedulers:
             rejections += self._by_schedulers.read_containing(
                 events, self._after, self._last, newest_first=False

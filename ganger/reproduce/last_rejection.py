@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
@@ -37,7 +38,10 @@ def find_past_rejection(cluster: Cluster, job: Ref) -> PastRejection | None:
     rejection = next(select_rejections(cluster, RejectionFilter(object=job), in_last_life), None)
     if rejection is None:
         return None
-    moment = resolve_moment(cluster, str(max(rejection.events)))
+    position = max(rejection.events)
+    if rejection.stage is not Stage.SCHEDULING:  # the object that reports it follows in the same batch
+        position = rejection.while_standing(cluster.log.position_at(rejection.at))
+    moment = resolve_moment(cluster, str(position))
     outcome = "was deleted" if lives[-1].deletion else "no longer waits"
     when = f"position {moment.position} ({rfc3339(moment.now)})"
     return PastRejection(moment, f"the job {outcome}, so ganger took its last rejection, at {when}")

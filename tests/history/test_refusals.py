@@ -83,7 +83,7 @@ def test_a_refusal_of_kueue_is_no_failed_attempt(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("name", "has_events", "reasons"),
+    ("name", "says_why", "reasons"),
     [
         ("gang-lacks-gpus", True, ["resource in cluster is overused: nvidia.com/gpu"]),
         ("gang-lacks-gpus", False, ["the queue has not admitted the group"]),
@@ -91,10 +91,8 @@ def test_a_refusal_of_kueue_is_no_failed_attempt(tmp_path):
         ("gang-fragmented", True, []),
     ],
 )
-def test_volcano_rejects_a_group_that_it_does_not_enqueue(tmp_path, name, has_events, reasons):
-    changes = [
-        each for each in recorded(f"volcano/{name}") if has_events or each["object"]["kind"] != "Event"
-    ]
+def test_volcano_rejects_a_group_that_it_does_not_enqueue(tmp_path, name, says_why, reasons):
+    changes = [each for each in recorded(f"volcano/{name}") if says_why or "overused" not in str(each)]
     with observed(tmp_path, changes) as cluster:
         assert [reason for each in items_of(cluster, stage="queue") for reason in each.reasons] == reasons
 

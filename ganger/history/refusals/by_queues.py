@@ -2,8 +2,11 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from typing import Final
 
-from ganger.domain.describing.rejection_reasons import VAGUE_REASONS, general_words, message_reasons
+import msgspec
+
+from ganger.domain.describing.rejection_reasons import GANG_REJECTED, general_words, message_reasons
 from ganger.domain.findings.finding import Stage
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
@@ -12,16 +15,18 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.lives.demand import PARSE_ERRORS, PartLife
 from ganger.domain.workloads.lives.pod_life import SeenTime
 from ganger.domain.workloads.queues import refusals
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, quote_stored_event
 from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER
 from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
+from ganger.history.history import MAX_PAUSE_US
 from ganger.history.logged_rejections import LoggedRejection, decode_verdicts, gang_of_verdict
 from ganger.history.refusals.standing import REFUSED, Report, StandingRefusals
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
-_WORDS_OF_QUEUES = (ADMITTED.encode(), b"Over", b"Queue")
+_WORDS_OF_QUEUES: Final = (ADMITTED.encode(), b"Over", b"Queue")
 """Most verdicts have none of these words, and need not be decoded."""
 
 
@@ -59,9 +64,15 @@ def read_rejections(cluster: Cluster, gang: str) -> list[LoggedRejection]:
     """Return all rejections of a gang by its queue, the oldest first."""
     follower = _VerdictFollower(gang)
     for stored in cluster.log.history(gang):
-        if stored.type.endswith(("VerdictObserved", "Deleted", "PodPlaced")):
+        if stored.type.endswith(("Observed", "Deleted", "PodPlaced")):
             follower.apply(stored)
-    return follower.refusals.rejections
+    return [each for each in follower.refusals.rejections if not _is_usual_start(each)]
+
+
+def _is_usual_start(rejection: LoggedRejection) -> bool:
+    """Volcano calls a group not ready also in the cycle in which it admits the group."""
+    is_short = rejection.end is not None and rejection.end.now - rejection.at <= MAX_PAUSE_US
+    return is_short and refusals.NOT_ENQUEUED in rejection.reasons
 
 
 class _VerdictFollower:
@@ -77,6 +88,9 @@ class _VerdictFollower:
                 self._apply_admission(stored, payload)
             case ev.VerdictObserved() if payload.condition.endswith(SCHEDULED):
                 self._apply_scheduling(stored, payload)
+            case ev.ObjectObserved(kind=KUBE_EVENT.name):
+                said = quote_stored_event(msgspec.json.decode(payload.object))
+                self._apply_complaint(said.by, said.message)
             case ev.PodPlaced():
                 self.refusals.withdraw(f"Pod/{payload.pod}", stored)
             case ev.PodDeleted():
@@ -101,20 +115,26 @@ class _VerdictFollower:
             self.refusals.lift(stored)
 
     def _apply_scheduling(self, stored: StoredEvent, verdict: ev.VerdictObserved) -> None:
-        """KAI's Queue speaks through its scheduler. Volcano calls a held group unschedulable, with no cause.
-
-        That verdict of Volcano can also begin a round of the scheduler, so the report takes another position.
-        """
+        """KAI's Queue speaks through its scheduler."""
         if reasons := refusals.queue_refusal_reasons(verdict):
             self.refusals.add(_to_report(stored, verdict, reasons))
-        elif verdict.scheduler == KAI_SCHEDULER and verdict.condition == SCHEDULED:
-            self.refusals.lift(stored)
         elif verdict.condition != SCHEDULED:
             self.refusals.withdraw(verdict.subject, stored)
-        elif (
-            self._held_at and verdict.status == "False" and message_reasons(verdict.message) in VAGUE_REASONS
-        ):
-            self.refusals.add(_to_report(self._held_at, verdict, (refusals.NOT_ENQUEUED,)))
+        elif verdict.scheduler == KAI_SCHEDULER:
+            self.refusals.lift(stored)
+        elif verdict.status == "False":
+            self._apply_complaint(verdict.scheduler, verdict.message)
+
+    def _apply_complaint(self, by: str, message: str) -> None:
+        """Volcano may say of a group that it leaves in the phase Pending only that the group is not ready.
+
+        Those words can also begin a rejection by its scheduler, so the report has the position of the phase.
+        """
+        if self._held_at is None or self._admission is None or self._admission.scheduler != by:
+            return
+        if message_reasons(message) == (GANG_REJECTED,):
+            report = _to_report(self._held_at, self._admission, (refusals.NOT_ENQUEUED,))
+            self.refusals.add(report._replace(message=message))
 
 
 def _to_report(stored: StoredEvent, verdict: ev.VerdictObserved, reasons: tuple[str, ...]) -> Report:

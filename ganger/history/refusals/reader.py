@@ -5,12 +5,17 @@ the State at the period's start. Each gang is then read whole, so a rejection is
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.log.events import ObjectObserved, VerdictObserved
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.history.history import pod_pending_periods
+from ganger.history.lives import ObjectLife, split_history_by_uid
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.refusals import by_api_server, by_queues
 from ganger.store.chain import StoredEvent
@@ -20,26 +25,27 @@ from ganger.worker.cluster import Cluster
 class _Refuser(NamedTuple):
     """How to find the gangs that may be refused at a stage, and how to read the rejections of one gang."""
 
+    stage: Stage
     event_type: str
     gangs_in_events: Callable[[Iterable[StoredEvent]], Iterable[str]]
     gangs_in_state: Callable[[State], Iterable[str]]
     read_rejections: Callable[[Cluster, str], list[LoggedRejection]]
 
 
-_REFUSERS: Final = {
-    Stage.QUEUE: _Refuser(
-        VerdictObserved.__name__,
-        by_queues.gangs_in_events,
-        by_queues.gangs_in_state,
-        by_queues.read_rejections,
-    ),
-    Stage.CREATION: _Refuser(
-        ObjectObserved.__name__,
-        by_api_server.jobs_in_events,
-        by_api_server.jobs_in_state,
-        by_api_server.read_rejections,
-    ),
-}
+_QUEUES: Final = _Refuser(
+    Stage.QUEUE,
+    VerdictObserved.__name__,
+    by_queues.gangs_in_events,
+    by_queues.gangs_in_state,
+    by_queues.read_rejections,
+)
+_API_SERVER: Final = _Refuser(
+    Stage.CREATION,
+    ObjectObserved.__name__,
+    by_api_server.jobs_in_events,
+    by_api_server.jobs_in_state,
+    by_api_server.read_rejections,
+)
 
 
 class RefusalReader:
@@ -48,7 +54,7 @@ class RefusalReader:
     def __init__(self, cluster: Cluster, stages: Container[str]) -> None:
         self._cluster = cluster
         is_real = cluster.state.observed is not None
-        self._refusers = [each for stage, each in _REFUSERS.items() if is_real and stage in stages]
+        self._refusers = [each for each in (_QUEUES, _API_SERVER) if is_real and each.stage in stages]
         self._rejections: dict[tuple[_Refuser, str], list[LoggedRejection]] = {}
 
     def read_beginning_in(self, after: int, last: int) -> Iterator[LoggedRejection]:
@@ -74,14 +80,30 @@ class RefusalReader:
             rejections = self._rejections_of(refuser, refuser.gangs_in_events(events))
             yield from (each for each in rejections if not positions.isdisjoint(each.events))
 
-    def read_of_member(self, pod_events: Sequence[StoredEvent]) -> Iterator[LoggedRejection]:
-        """Yield the rejections of a Pod's gang by its queue that stood while the Pod was pending."""
-        if (queues := _REFUSERS[Stage.QUEUE]) not in self._refusers:
-            return
-        for pending in pod_pending_periods(pod_events):
-            last = pending.end or self._cluster.log.head().position
-            rejections = self._rejections_of(queues, [f"PodGroup/{pending.group}"])
-            yield from (each for each in rejections if each.stood_in(pending.start, last))
+    def read_of_related(self, ref: Ref, events: Sequence[StoredEvent]) -> Iterator[LoggedRejection]:
+        """Yield the rejections that kept a Pod or a group from starting, but are not among its `events`.
+
+        A queue refuses the gang of a pending Pod, and the API server refuses the job that owns a group.
+        """
+        log = self._cluster.log
+        head = log.head().position
+        if ref.kind == POD.name and _QUEUES in self._refusers:
+            for pending in pod_pending_periods(events):
+                rejections = self._rejections_of(_QUEUES, [f"{POD_GROUP.name}/{pending.group}"])
+                yield from (each for each in rejections if each.stood_in(pending.start, pending.end or head))
+        if ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name) and _API_SERVER in self._refusers:
+            for life in split_history_by_uid(events, ref.subject):
+                first = life.events[0].position
+                last = life.deletion.position if life.deletion else head
+                of_owners = chain.from_iterable(map(log.history, self._owners_in(life, ref.namespace)))
+                rejections = self._rejections_of(_API_SERVER, _API_SERVER.gangs_in_events(of_owners))
+                yield from (each for each in rejections if each.stood_in(first, last))
+
+    def _owners_in(self, group: ObjectLife, namespace: str) -> Iterator[str]:
+        for stored in group.events:
+            if stored.type.endswith("GroupAdded"):
+                metadata = OwnerMetadata.from_metadata(self._cluster.manifest_at(stored.position)["metadata"])
+                yield from (Ref(each.kind, namespace, each.name).subject for each in metadata.owners[:1])
 
     def _rejections_of(self, refuser: _Refuser, gangs: Iterable[str]) -> Iterator[LoggedRejection]:
         for gang in dict.fromkeys(gangs):

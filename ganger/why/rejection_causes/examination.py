@@ -1,6 +1,7 @@
 """Asks `why` about a gang at the moment of one of its rejections, without remedies or blame.
 
 For a Pod without a group, the question is about its job, if that lacks nodes and its pending Pods are alike.
+A queue's refusal is about the job, too, unless that has further gangs.
 A rejection that was read in a list is examined after the rest of the cluster was read. If a recorded gang
 seems to fit, it is examined again a second later, when the other changes of that moment have arrived. In a
 pruned log, a wait is examined at its first remaining rejection.
@@ -103,18 +104,19 @@ class PastGangs:
 
     def examine(self, rejection: LoggedRejection) -> Examination:
         """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
-        first = self._examine_once(self._cases, rejection.gang, self._position_to_examine(rejection))
+        first = self._examine_once(self._cases, rejection, self._position_to_examine(rejection))
         if rejection.attempt is not None or first.code != Code.SCHEDULING_FITS_NOW:
             return first
-        after_burst = max(self._log.position_at(rejection.at + _BURST_US), first.position)
-        later = self._examine_once(self._later_cases, rejection.gang, after_burst)
+        after_burst = rejection.while_standing(self._log.position_at(rejection.at + _BURST_US))
+        later = self._examine_once(self._later_cases, rejection, max(after_burst, first.position))
         return later if later.needs_change else first
 
-    def _examine_once(self, cases: PastCases, gang: str, position: int) -> Examination:
-        examination = self._cache.get((gang, position))
+    def _examine_once(self, cases: PastCases, rejection: LoggedRejection, position: int) -> Examination:
+        key = rejection.gang, rejection.stage, position
+        examination = self._cache.get(key)
         if examination is None:
-            examination = _examine(cases, gang, position)
-            self._cache.put((gang, position), examination)
+            examination = _examine(cases, rejection, position)
+            self._cache.put(key, examination)
         return examination
 
     def job_of(self, rejection: LoggedRejection) -> str:
@@ -127,6 +129,8 @@ class PastGangs:
             return rejection.position
         if is_snapshot_without_history(self._cluster.state):
             return self._cluster.position
+        if rejection.stage is not Stage.SCHEDULING:  # the object that reports it follows in the same batch
+            return rejection.while_standing(self._end_of_lists(rejection.at))
         if not self._was_read_in_list(rejection):
             return rejection.position
         end = self._end_of_lists(rejection.at)
@@ -156,13 +160,16 @@ def _job_of(case: Case) -> Ref:
     return case.ref if case.record is None else case.job_of(case.record)
 
 
-def _examine(cases: PastCases, gang: str, position: int) -> Examination:
-    ref = Ref.parse(gang)
+def _examine(cases: PastCases, rejection: LoggedRejection, position: int) -> Examination:
+    ref = Ref.parse(rejection.gang)
     case = cases.case_at(ref, position)
     if case is None:
         return _to_examination(position, ref, ref, _NO_CAUSE)
     with CheckGuard(ref) as guard:
         job = _job_of(case)
+        if rejection.stage is Stage.QUEUE and job != case.ref:
+            of_owner = Case(case.cluster, case.state, case.now, job)
+            case = of_owner if of_owner.job.groups == case.job.groups else case
         if (of_job := _headline_of_owner(case, job)) is not None:
             return _to_examination(position, job, job, *of_job)
         return _to_examination(position, case.ref, job, *_headline_of(case))

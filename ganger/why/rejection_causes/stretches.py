@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
@@ -84,6 +85,8 @@ class PendingTimes:
 
     def stretches_around(self, rejection: LoggedRejection) -> list[Stretch]:
         """Return the stretches of a rejection's pending time; none if the log was pruned meanwhile."""
+        if rejection.stage is not Stage.SCHEDULING:  # it includes its repeats, and has one cause
+            return [Stretch([rejection])]
         if rejection.position not in self._by_position:
             gang = rejection.gang
             histories = {gang: list(self._log.history(gang, until=self._last))}

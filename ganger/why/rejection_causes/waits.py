@@ -109,7 +109,7 @@ class WaitExaminer:
         """
         period = parse_period(self._cluster, wanted)
         selected = select_rejections(self._cluster, wanted, Paging(before=before, newest_first=True))
-        in_scope: Container[int] = range(period.after + 1, period.last + 1)
+        in_scope: Container[int] = range(period.last + 1)
         if wanted.object is not None:  # a Pod has only some rejections of its gang
             in_scope = {each.position for each in select_rejections(self._cluster, wanted, Paging())}
         folded: dict[int, FoldedWait] = {}
@@ -120,7 +120,9 @@ class WaitExaminer:
             for wait in self._waits_of(unknown, min(until, period.last)):
                 skipped.update(each.position for each in wait.rejections)
                 shown = [
-                    each for each in filter_rejections(wait.rejections, wanted) if each.position in in_scope
+                    each
+                    for each in filter_rejections(wait.rejections, wanted)
+                    if each.position in in_scope and each.stood_in(period.after, period.last)
                 ]
                 if shown and is_wanted_cause(wait.cause, wanted):
                     last = shown[-1]
