@@ -36,7 +36,7 @@ class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
     position: int
     """The position at which the wait was examined. All rejections of one wait have the same position."""
     object: str
-    """The subject that `why` was asked about: the gang, or the job or an equal Pod of an ungrouped Pod."""
+    """The subject that `why` was asked about: the gang, its job, or an equal Pod."""
     job: str
     """The subject of the job that owns the gang, or of the gang if nothing owns it."""
     code: str

@@ -35,6 +35,7 @@ def test_page_has_readable_items_and_leads_to_the_next_page(api):
             "outcome": "unschedulable",
             "reasons": ["Insufficient cpu"],
             "message": NO_CPU,
+            "stage": "scheduling",
             "fitted": 0,
             "members": 1,
             "minimum": 1,
@@ -52,6 +53,7 @@ def test_page_has_readable_items_and_leads_to_the_next_page(api):
     ("query", "code", "message"),
     [
         ("by=node", 400, 'by: Invalid value: "node": must be one of reason, namespace, gang'),
+        ("stage=quota", 400, 'stage: Invalid value: "quota": must be one of queue, creation, scheduling'),
         ("since=1h&until=2h", 400, 'since: Invalid value: "1h": must be at or before until, which is 2h'),
         ("since=2&until=1", 400, "must be at or before until"),
         ("object=a/b/c/d", 400, "must be NAME, KIND/NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME"),

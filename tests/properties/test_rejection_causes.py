@@ -1,6 +1,7 @@
 """An explained rejection says what `why` says at the position that it names, in each page and count."""
 
 from collections import Counter
+from contextlib import closing
 from random import Random
 
 import pytest
@@ -25,11 +26,16 @@ from support.paths import DATA, REPO
 from support.questions.creating import spec_of, thing
 from support.running.advising import Advising, bound, refused
 from support.running.observed import added, observed
+from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
+from support.week.refused_jobs import play_refusals
 
 FILES = [
     *(REPO / f"examples/incidents/{name}.jsonl" for name in ("ran-yesterday", "slow-to-end", "part-too-big")),
-    *(REPO / f"examples/clusters/{name}.json" for name in ("native", "scheduler-plugins")),
+    *(
+        REPO / f"examples/clusters/{name}.json"
+        for name in ("native", "scheduler-plugins", "kueue", "no-pods")
+    ),
     *(
         DATA / f"recordings/{name}.jsonl"
         for name in (
@@ -38,6 +44,8 @@ FILES = [
             "extra-member-waits",
             "composite-rejected",
             "clusters/foreign/jobset/no-room-for-one",
+            "clusters/foreign/kueue/not-admitted-quota",
+            "clusters/foreign/volcano/gang-lacks-gpus",
         )
     ),
 ]
@@ -218,3 +226,18 @@ def test_causes_in_a_file_agree_with_the_whole_answer_of_why(file):
             assert_is_headline(item.cause, cluster.why(item.cause.object, at=item.cause.position))
             # The first code is that of the middle of a list, the second that of the middle of a burst.
             assert item.cause.code not in ("scheduling.minimum", "scheduling.fitsNow")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(rounds(1, full=10)))
+def test_causes_of_queues_and_the_api_server_agree_with_why_in_each_period(tmp_path, seed):
+    with closing(open_new_store(tmp_path / "log.db")) as store:
+        play_refusals(store, Random(seed), steps=16)
+    with ganger.open(tmp_path / "log.db") as cluster:
+        items = cluster.rejections(explain=True).items
+        assert {item.stage for item in items} == {"queue", "creation"}
+        for item in items:
+            assert_is_headline(item.cause, cluster.why(item.cause.object, at=item.cause.position, deadline=0))
+            assert item.cause.job.startswith("Job/team/")
+        standing = cluster.rejections(since=cluster.state.position, explain=True).items
+        assert standing == tuple(item for item in items if item.until is None)

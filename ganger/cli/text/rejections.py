@@ -139,7 +139,7 @@ def _cause_cells(rejection: Rejection, told: set[RejectionCause]) -> list[Cell]:
     outlook = str(cause.outlook or "-")
     if cause in told:
         return [outlook, (f"as at {cause.position}", FAINT)]
-    if cause.position == rejection.position:
+    if cause.position == rejection.position or rejection.stage != Stage.SCHEDULING:
         return [outlook, rejection.cause_text]
     return [outlook, f"at {cause.position}: {rejection.cause_text}"]
 

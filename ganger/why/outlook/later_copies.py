@@ -132,9 +132,13 @@ def spared_jobs(case: Case) -> frozenset[Ref]:
 def _own_running_job(case: Case) -> Iterator[Ref]:
     """Yield the job of a waiting Pod or group if it runs without them: its end would be theirs, too."""
     if (pod := next(iter((*case.job.pending, *case.job.bound)), None)) is not None:
-        own = case.for_other_job(running_job_of(case, pod))
-        if job_will_end(case, own.ref) and not _has_pods_to_come(own):
-            yield own.ref
+        own = running_job_of(case, pod)
+    elif case.record is not None:  # such as the larger Workload of an elastic job
+        own = case.job_of(case.record)
+    else:
+        return
+    if job_will_end(case, own) and not _has_pods_to_come(case.for_other_job(own)):
+        yield own
 
 
 def jobs_required_for_quorum(case: Case) -> list[Ref]:

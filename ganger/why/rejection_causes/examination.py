@@ -1,7 +1,7 @@
 """Asks `why` about a gang at the moment of one of its rejections, without remedies or blame.
 
 For a Pod without a group, the question is about its job, if that lacks nodes and its pending Pods are alike.
-A queue's refusal is about the job, too, unless that has further gangs.
+A queue's refusal is about the job, too, unless that has further gangs or runs.
 A rejection that was read in a list is examined after the rest of the cluster was read. If a recorded gang
 seems to fit, it is examined again a second later, when the other changes of that moment have arrived. In a
 pruned log, a wait is examined at its first remaining rejection.
@@ -16,9 +16,11 @@ from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection
+from ganger.history.lookup.jobs import top_owner_of
 from ganger.history.rejection_items import RejectionCause
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
@@ -39,6 +41,9 @@ _MAX_LIST_US: Final = 60 * SECOND
 
 _BURST_US: Final = SECOND
 """Another scheduler's verdicts and bindings of one cycle reach a record within this time."""
+
+_MISSED_RUN_US: Final = 180 * SECOND
+"""`why` does not count the run of a CronJob as missed at once, but it does after this time."""
 
 _NO_CAUSE: Final = Finding(
     code=f"{Stage.SCHEDULING}.nothingFound",
@@ -105,10 +110,14 @@ class PastGangs:
     def examine(self, rejection: LoggedRejection) -> Examination:
         """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
         first = self._examine_once(self._cases, rejection, self._position_to_examine(rejection))
-        if rejection.attempt is not None or first.code != Code.SCHEDULING_FITS_NOW:
+        if rejection.attempt is None and first.code in (Code.SCHEDULING_FITS_NOW, Code.QUEUE_HAS_QUOTA):
+            delay = _BURST_US
+        elif rejection.stage is Stage.CREATION and not first.needs_change:
+            delay = _MISSED_RUN_US
+        else:
             return first
-        after_burst = rejection.while_standing(self._log.position_at(rejection.at + _BURST_US))
-        later = self._examine_once(self._later_cases, rejection, max(after_burst, first.position))
+        position = rejection.while_standing(self._log.position_at(rejection.at + delay))
+        later = self._examine_once(self._later_cases, rejection, max(position, first.position))
         return later if later.needs_change else first
 
     def _examine_once(self, cases: PastCases, rejection: LoggedRejection, position: int) -> Examination:
@@ -157,7 +166,9 @@ class PastGangs:
 
 
 def _job_of(case: Case) -> Ref:
-    return case.ref if case.record is None else case.job_of(case.record)
+    if case.record is None:
+        return top_owner_of(case.cluster, case.state, case.ref)
+    return case.job_of(case.record)
 
 
 def _examine(cases: PastCases, rejection: LoggedRejection, position: int) -> Examination:
@@ -167,7 +178,7 @@ def _examine(cases: PastCases, rejection: LoggedRejection, position: int) -> Exa
         return _to_examination(position, ref, ref, _NO_CAUSE)
     with CheckGuard(ref) as guard:
         job = _job_of(case)
-        if rejection.stage is Stage.QUEUE and job != case.ref:
+        if rejection.stage is Stage.QUEUE and job.kind not in REPEATING_KINDS:
             of_owner = Case(case.cluster, case.state, case.now, job)
             case = of_owner if of_owner.job.groups == case.job.groups else case
         if (of_job := _headline_of_owner(case, job)) is not None:

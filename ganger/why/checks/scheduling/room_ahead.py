@@ -179,6 +179,8 @@ def _fits_finding(
             f"{fits} by the rules that ganger models, but {fields.text}", fields.names
         )
     finding = _build_room_finding(Effect.CLEARED, _describe_how_many_pods_fit(opinion), (fits,))
+    if dry_run and not (_gating_scheduler(dry_run) or dry_run.reported.waits_for_capacity):
+        return finding  # the nodes of an earlier moment cannot confirm a refusal for quota
     finding = replace(finding, agrees=_agreement_with_queue(dry_run))
     if finding.agrees and (scheduler := _gating_scheduler(dry_run)):
         clauses = ((f"{FITS_NOW}: {fits}",), (f"{scheduler} has not let it into its queue since",))
