@@ -8,6 +8,7 @@ import pytest
 
 from ganger import open as open_cluster
 from support.objects.build import node, pod
+from support.objects.saved import saved_clusters
 from support.paths import DATA, REPO
 from support.running.advising import refused
 
@@ -31,8 +32,18 @@ NO_GPU = "Insufficient nvidia.com/gpu"
         ),
         pytest.param("clusters/foreign/jobset/no-room-for-one", "jobset/train", {NO_GPU: 1}, id="a job"),
         pytest.param("scheduling-gate", "-A", {}, id="gated"),
-        pytest.param("clusters/foreign/kueue/not-admitted-quota", "-A", {}, id="not admitted by Kueue"),
-        pytest.param("clusters/foreign/lws/lacks-gpus", "-A", {}, id="not admitted by Volcano"),
+        pytest.param(
+            "clusters/foreign/kueue/not-admitted-quota",
+            "-A",
+            {"insufficient quota for nvidia.com/gpu": 1},
+            id="not admitted by Kueue",
+        ),
+        pytest.param(
+            "clusters/foreign/lws/lacks-gpus",
+            "-A",
+            {"resource in cluster is overused: nvidia.com/gpu": 1},
+            id="not admitted by Volcano",
+        ),
     ],
 )
 def test_counts_of_a_real_recording(ganger, recording, name, expected):
@@ -50,7 +61,11 @@ def test_counts_of_a_real_recording(ganger, recording, name, expected):
             [("Requested topology dc1 does not exist",)],
             id="KAI",
         ),
-        pytest.param(SAVED_GANGS / "kai-dra-over-limit.json.gz", [], id="waits for KAI's quota"),
+        pytest.param(
+            SAVED_GANGS / "kai-dra-over-limit.json.gz",
+            [("the Queue has reached its limit of GPUs",)],
+            id="waits for KAI's quota",
+        ),
     ],
 )
 def test_saved_cluster_has_only_the_last_rejection_of_a_gang(file, expected):
@@ -122,7 +137,8 @@ def test_only_the_table_explains_by_default(ganger):
     assert "CAUSE" not in ganger(*words, "--no-explain").out
     assert "cause" not in json.loads(ganger(*words, "-ojson").out)["items"][0]
     header = "position,time,namespace,gang,scheduler,outcome,reasons,message"
-    assert ganger(*words, "-ocsv").out.splitlines()[0] == header
+    assert ganger(*words, "-ocsv", "--stage=scheduling").out.splitlines()[0] == header
+    assert ganger(*words, "-ocsv").out.splitlines()[0] == f"{header},stage,until"
     (row,) = csv.DictReader(ganger(*words, "-ocsv", "--explain").out.splitlines())
     assert (row["summary"], row["outlook"], row["examinedAt"]) == (cause, "stuck", row["position"])
 
@@ -141,3 +157,11 @@ def test_empty_namespace_names_the_namespaces_with_rejections(ganger):
     result = ganger("rejections", "-f", str(REPO / "examples/incidents/too-few-gpus.jsonl"))
     assert "No rejections in namespace default." in result.err
     assert "Other namespaces have rejections: research." in result.err
+
+
+def test_the_table_has_the_stage_and_the_cause_of_a_refused_scale_up(ganger, tmp_path):
+    objects = next(each for name, each in saved_clusters() if name.endswith(":kueue-elastic-scale-up"))
+    file = tmp_path / "cluster.json"
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    table = ganger("rejections", "-A", "-f", str(file)).out
+    assert "queue kueue ongoing waiting it needs 4 more nvidia.com/gpu" in " ".join(table.split())

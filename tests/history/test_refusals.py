@@ -7,6 +7,8 @@ import pytest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import VerdictObserved
+from ganger.domain.workloads.creation.missing_pods import pending_creation_of
+from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.queues.refusals import queue_refusal_reasons
 from ganger.history.attempts import attempts_of
 from ganger.history.rejections import RejectionFilter, list_rejections
@@ -207,3 +209,16 @@ def test_a_group_has_the_refusals_of_its_pods(played, spans):
     refuse_pod(played, job.job)
     group = Ref("PodGroup", "team", name_of(job.workload))
     assert spans(object=group) == [(1000, None, "exceeded a ResourceQuota")]
+
+
+def test_the_refusal_of_a_cron_job_ends_with_its_next_run_also_for_why(sqlite_store, played, spans):
+    run = {"suspend": True, "template": {"spec": spec_of({"cpu": "1"})}}
+    spec = {"schedule": "* * * * *", "jobTemplate": {"spec": run}}
+    cron_job = played.create("CronJob", "nightly", api="batch/v1", spec=spec)
+    refuse_pod(played, cron_job)
+    played.wait(100)
+    played.create("Job", "nightly-1", api="batch/v1", owner=cron_job, spec=run)
+    assert spans() == [(1000, 1100, "exceeded a ResourceQuota")]
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
+    job = view_of(cluster.state, cluster.manifests_at, Ref("CronJob", "team", "nightly"))
+    assert pending_creation_of(cluster.state, job).refusals == ()

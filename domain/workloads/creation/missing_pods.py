@@ -10,6 +10,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.refusals import (
     CreationRefusal,
@@ -19,7 +20,8 @@ from ganger.domain.workloads.creation.refusals import (
 )
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.reader import JobPart, PodRole
+from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
@@ -37,7 +39,7 @@ class PendingCreation(NamedTuple):
     """The Pods that a job has yet to create, and the API errors that its controllers got for them.
 
     `pods` has the roles with a usable Pod template, `unreadable` the other roles, each with the reason.
-    `refusals` has each controller's latest error Event, unless a Pod of the job was created after it, and the
+    `refusals` has each controller's latest error Event, unless a Pod or a run was created after it, and the
     errors in the current status of the job's objects.
     """
 
@@ -94,12 +96,20 @@ def _invalid_quota_or_limit_message(state: State, namespace: str) -> str | None:
 
 def _creation_refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
     created = max((pod.created_us for pod in job.pods), default=0)
-    newest = (
-        next(filter(None, map(parse_creation_refusal, events_of_job(state, job, part.uid))), None)
-        for part in job.parts
-    )
+    in_events = []
+    for part in job.parts:
+        newest = next(filter(None, map(parse_creation_refusal, events_of_job(state, job, part.uid))), None)
+        if newest and newest.said.last >= created and not _has_run_since(job, part, newest.said.last):
+            in_events.append(newest)
     in_status = (refusal_in_status(part.facts) for part in job.parts)
-    return (*(each for each in newest if each and each.said.last >= created), *filter(None, in_status))
+    return (*in_events, *filter(None, in_status))
+
+
+def _has_run_since(job: JobView, part: JobPart, refused: int) -> bool:
+    """Whether `part` repeats a job, as a CronJob does, and has created a run after the time of a refusal."""
+    runs = (each.manifest["metadata"] for each in job.parts if each is not part and each.manifest)
+    times = (parse_time_or(each.get("creationTimestamp"), 0) for each in runs)
+    return part.ref.kind in REPEATING_KINDS and max(times, default=0) > refused
 
 
 def events_of_job(state: State, job: JobView, uid: str) -> list[Quoted]:

@@ -9,6 +9,7 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
+from ganger.domain.findings.finding import Stage
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, STAGES, Paging, RejectionFilter
 from ganger.questions.notes import print_note
@@ -85,7 +86,7 @@ def command(
         answer = questions.rejections(
             target, wanted, by=by, paging=paging, explain=bool(explain), deadline=deadline
         )
-        _print_answer(answer, only_namespace, output, has_causes=bool(explain or cause))
+        _print_answer(answer, wanted, output, has_causes=bool(explain or cause))
         if only_namespace and not answer.items:
             print_namespace_hints(questions.source, only_namespace, tuple)  # the notes name the others
         if only_namespace and not options.is_option_given("namespace"):
@@ -99,16 +100,18 @@ def command(
 
 
 def _print_answer(
-    answer: RejectionPage | RejectionCounts, namespace: str | None, output: str | None, *, has_causes: bool
+    answer: RejectionPage | RejectionCounts, wanted: RejectionFilter, output: str | None, *, has_causes: bool
 ) -> None:
     from ganger.cli.text.rejections import rejections_csv, render_rejections
 
     if output == "json":
         print_json(answer)
     elif output == "csv":
-        print(rejections_csv(answer, has_causes=has_causes))
+        print(rejections_csv(answer, has_causes=has_causes, has_stages=wanted.stage != Stage.SCHEDULING))
     elif answer.items:
         print_text(render_rejections(answer, current_screen()))
     else:
-        print_note(f"No rejections in namespace {namespace}." if namespace else "No rejections.")
+        at_stage = f" at the stage {wanted.stage}" if wanted.stage else ""
+        in_namespace = f" in namespace {wanted.namespace}" if wanted.namespace else ""
+        print_note(f"No rejections{at_stage}{in_namespace}.")
     sys.stdout.flush()  # the notes follow the table, also if both go to one file

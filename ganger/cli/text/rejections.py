@@ -144,13 +144,17 @@ def _cause_cells(rejection: Rejection, told: set[RejectionCause]) -> list[Cell]:
     return [outlook, f"at {cause.position}: {rejection.cause_text}"]
 
 
-def rejections_csv(answer: RejectionPage | RejectionCounts, *, has_causes: bool = False) -> str:
+def rejections_csv(
+    answer: RejectionPage | RejectionCounts, *, has_causes: bool = False, has_stages: bool = True
+) -> str:
     """Format as CSV, with a line for each rejection or count. Semicolons separate the reasons."""
     if isinstance(answer, RejectionCounts):
         names = ("rejections", "gangs", "jobs", "stuck") if answer.by == "cause" else ("rejections", "gangs")
         counts = map(to_builtins, answer.items)
         return format_csv((answer.by, *names), ([each["name"], *map(each.get, names)] for each in counts))
-    fields = (*_CSV_FIELDS, *(_EXPLAINED_CSV_FIELDS if has_causes else ()), "stage", "until")
+    fields = [*_CSV_FIELDS, *_EXPLAINED_CSV_FIELDS] if has_causes else [*_CSV_FIELDS]
+    if has_stages:
+        fields += ["stage", "until"]
     return format_csv(fields, (map(_csv_values(each).get, fields) for each in answer.items))
 
 

@@ -28,7 +28,7 @@ from ganger.domain.workloads.creation.refusals import (
     refusal_in_status,
 )
 from ganger.domain.workloads.jobs.reader import JobFacts
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import READER_OF, REPEATING_KINDS
 from ganger.domain.workloads.lives.demand import PARSE_ERRORS
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, quote_stored_event
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
@@ -106,7 +106,7 @@ class _JobFollower:
         self._creation_by_position = {
             stored.position: parse_time_or(read_metadata(added.object).creation_timestamp, stored.at)
             for stored, added in payloads.items()
-            if isinstance(added, ev.PodAdded)
+            if isinstance(added, ev.PodAdded | ev.ObjectObserved) and self._is_pod_or_run(added)
         }
         self._read_uids = {each.uid for each in payloads.values() if isinstance(each, ev.ObjectObserved)}
         read_kinds = (kind.partition(".")[0] for kind in list(cluster.state.read_objects))
@@ -127,8 +127,8 @@ class _JobFollower:
                 self.refusals.lift(stored)
             case ev.ObjectGone():
                 self.refusals.withdraw(ev.subject_of_read_object(payload), stored)
-            case ev.PodAdded():
-                self._apply_new_pod(stored, payload)
+            case ev.PodAdded() | ev.ObjectObserved() if self._is_pod_or_run(payload):
+                self._apply_creation(stored, payload)
             case ev.PodDeleted():
                 self._active_pods.discard(payload.key)
             case ev.PodUpdated() if payload.deletion or pod_phase_in(payload) in TERMINAL_PHASES:
@@ -145,11 +145,18 @@ class _JobFollower:
     def _wants_no_pods(self) -> bool:
         return bool(self._facts and (self._facts.has_ended or self._facts.suspended or self._facts.zero))
 
-    def _apply_new_pod(self, stored: StoredEvent, added: ev.PodAdded) -> None:
-        if pod_phase_in(added) not in TERMINAL_PHASES:
+    def _is_pod_or_run(self, added: ev.PodAdded | ev.ObjectObserved) -> bool:
+        """Return True for what the job's controller creates: the runs of a CronJob, and else Pods."""
+        if self._job.partition("/")[0] not in REPEATING_KINDS:
+            return isinstance(added, ev.PodAdded)
+        return isinstance(added, ev.ObjectObserved) and is_job_kind(added.kind) and self._job in added.about
+
+    def _apply_creation(self, stored: StoredEvent, added: ev.PodAdded | ev.ObjectObserved) -> None:
+        if isinstance(added, ev.PodAdded) and pod_phase_in(added) not in TERMINAL_PHASES:
             self._active_pods.add(added.key)
         self._last_created = max(self._last_created, self._creation_by_position[stored.position])
-        if self._has_all_pods and self._last_created >= self._last_refused:
+        is_complete = self._has_all_pods or isinstance(added, ev.ObjectObserved)
+        if is_complete and self._last_created >= self._last_refused:
             self.refusals.lift(stored)
         elif self._last_created > self._last_refused and not refusal_in_status(self._facts):
             self.refusals.pause(stored)
