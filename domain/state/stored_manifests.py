@@ -351,6 +351,14 @@ def parse_time_or(text: str | None, otherwise: int) -> int:
     return otherwise if text is None else parse_rfc3339(text)
 
 
+def creation_time_or(metadata: Mapping[str, Any], otherwise: int) -> int:
+    """Return when an object was created. No admission checks a job in a file, so its time can be any text."""
+    try:
+        return parse_time_or(metadata.get("creationTimestamp"), otherwise)
+    except ValueError:
+        return otherwise
+
+
 class SpecCache:
     """Parses Pod specs, and interns the results so that equal specs are stored only once."""
 

@@ -6,10 +6,9 @@ what the queue and the API server say, and only if the job has no other gang.
 """
 
 from bisect import bisect
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
 from itertools import groupby
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
@@ -18,9 +17,10 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.state.stored_manifests import creation_time_or
+from ganger.domain.workloads.creation.refusals import may_report_refusal
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.ownership import NOT_CREATED, ownership_index_for
+from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.lives.demand import QUEUED_KINDS
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
@@ -116,14 +116,14 @@ def _events_for_gang(
 def _is_about_admission(stored: StoredEvent) -> bool:
     change = EVENT_READER.decode_event(stored.type, stored.line).payload
     is_of_queue = isinstance(change, ev.ObjectObserved) and change.kind in QUEUED_KINDS
-    return is_of_queue or isinstance(change, ev.VerdictObserved) or NOT_CREATED in stored.line
+    return is_of_queue or isinstance(change, ev.VerdictObserved) or may_report_refusal(stored.line)
 
 
 def _is_refusal(stored: StoredEvent) -> bool:
     change = EVENT_READER.decode_event(stored.type, stored.line).payload
     if isinstance(change, ev.VerdictObserved):
         return change.status == "False" and bool(change.message)
-    return NOT_CREATED in stored.line
+    return may_report_refusal(stored.line)
 
 
 def with_declared_waits(
@@ -174,15 +174,9 @@ def _has_older_job(cluster: Cluster, state: State, gang: Group) -> bool:
     if node is None:
         return False
     jobs = (each.read.manifest["metadata"] for each in node.owner_chain if each.read)
-    return any(gang.created_us - _creation_time(each, gang.created_us) > SECOND for each in jobs)
+    return any(gang.created_us - creation_time_or(each, gang.created_us) > SECOND for each in jobs)
 
 
 def _declared_since(declaration: GangDeclaration) -> int:
     seen = declaration.first.at
-    return _creation_time(declaration.metadata, seen) if declaration.is_from_creation else seen
-
-
-def _creation_time(metadata: Mapping[str, Any], otherwise: int) -> int:
-    with suppress(ValueError):  # a file can have any text there, which is then ignored
-        return parse_time_or(metadata.get("creationTimestamp"), otherwise)
-    return otherwise
+    return creation_time_or(declaration.metadata, seen) if declaration.is_from_creation else seen

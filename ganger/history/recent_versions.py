@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Added, Deleted, Event, ObjectGone, ObjectObserved, Updated, kind_of
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.store.chain import StoredEvent
 from ganger.store.log import NODE_EVENTS, EventLog
 from ganger.worker.cluster import Cluster
@@ -75,7 +75,7 @@ class RecentVersions:
 
     def is_creation(self, event: Event, manifest: Manifest) -> bool:
         """Return `is_new` for the first version of an object."""
-        created_us = parse_time_or(manifest["metadata"].get("creationTimestamp"), event.at)
+        created_us = creation_time_or(manifest["metadata"], event.at)
         return self.is_new(event.position, created_us)
 
     def of_objects(self, kind: str, keys: Iterable[str]) -> Iterator[Version]:

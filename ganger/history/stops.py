@@ -21,7 +21,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
@@ -100,7 +100,7 @@ def _view_with_stops(cluster: Cluster, state: State, job: Ref) -> JobView:
 
 
 def _creation_time(part: JobPart) -> int:
-    return parse_time_or((part.manifest or {}).get("metadata", {}).get("creationTimestamp"), 0)
+    return creation_time_or((part.manifest or {}).get("metadata", {}), 0)
 
 
 class OwnPodNames:
@@ -379,7 +379,7 @@ def _logged_objects(events: Iterable[ev.Event]) -> dict[str, _LoggedObject]:
             case _:
                 continue
         metadata = msgspec.json.decode(payload.object)["metadata"]
-        created = parse_time_or(metadata.get("creationTimestamp"), event.at)
+        created = creation_time_or(metadata, event.at)
         uid = newest[subject] = metadata.get("uid", "")
         found = _LoggedObject(subject, metadata, created, event.position, group)
         known = objects.setdefault(uid, found)

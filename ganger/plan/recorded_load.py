@@ -25,7 +25,7 @@ from ganger.domain.state.stored_manifests import (
     PREFERRED_TOPOLOGY,
     REQUIRED_TOPOLOGY,
     SYSTEM_ANNOTATION,
-    parse_time_or,
+    creation_time_or,
 )
 from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
@@ -441,9 +441,7 @@ class RecordedQueues:
             spec.get("nodeLabels", ()), (x.get("nodeLabel") for x in spec.get("levels", ()))
         )
         manifest["metadata"] = {name: metadata[name] for name in ("name", "namespace") if name in metadata}
-        self._append_if_changed(
-            _KINDS[kind], key, manifest, parse_time_or(metadata.get("creationTimestamp"), 0)
-        )
+        self._append_if_changed(_KINDS[kind], key, manifest, creation_time_or(metadata, 0))
 
     def _record_namespace(self, name: str) -> None:
         labels = {

@@ -14,7 +14,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, OwnerRef
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -156,9 +156,7 @@ class TrackedParts:
             is_group=False,
         )
         with suppress(ValueError):  # a file can have any text there, which is then ignored
-            part.created = seen.log_or_object_time(
-                parse_time_or(manifest["metadata"].get("creationTimestamp"), seen.at)
-            )
+            part.created = seen.log_or_object_time(creation_time_or(manifest["metadata"], seen.at))
         # It may have had other Pods.
         part.is_standing = part.created < seen.at and short_subject.startswith(SERVICE_PREFIXES)
         part.detect_relevant_change(kind, stored.body)

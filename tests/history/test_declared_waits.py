@@ -8,6 +8,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.excerpt import Excerpt
+from ganger.history.rejections import RejectionFilter, list_rejections
 from ganger.history.selection import object_events
 from ganger.why.question import why
 from ganger.why.story.story import build_story_page
@@ -60,3 +61,9 @@ def test_the_wait_of_an_earlier_job_is_a_life_of_its_own(tmp_path):
         first, second = Excerpt(cluster, GANG).object_lifetimes
         assert first.deletion.position < second.events[0].position
         assert list(Excerpt(cluster, GANG, uid=second.uid).events()) == second.events
+
+
+def test_the_rejections_of_a_gang_include_those_before_its_pods(tmp_path):
+    with observed(tmp_path, with_gang("not-admitted-quota", "train")) as cluster:
+        items = list_rejections(cluster, RejectionFilter(object=GANG)).items
+        assert [each.stage for each in items] == ["queue"]

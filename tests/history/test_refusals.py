@@ -222,3 +222,15 @@ def test_the_refusal_of_a_cron_job_ends_with_its_next_run_also_for_why(sqlite_st
     cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
     job = view_of(cluster.state, cluster.manifests_at, Ref("CronJob", "team", "nightly"))
     assert pending_creation_of(cluster.state, job).refusals == ()
+
+
+def test_a_run_with_an_invalid_age_hides_no_refusal(tmp_path, played):
+    run = {"suspend": True, "template": {"spec": spec_of({"cpu": "1"})}}
+    spec = {"schedule": "* * * * *", "jobTemplate": {"spec": run}}
+    cron_job = played.create("CronJob", "nightly", api="batch/v1", spec=spec)
+    played.create("Job", "nightly-1", api="batch/v1", owner=cron_job, spec=run)
+    refuse_pod(played, cron_job)
+    objects = played.dump()["items"]
+    next(each for each in objects if each["kind"] == "Job")["metadata"]["creationTimestamp"] = "yesterday"
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
+        assert [each.gang for each in items_of(cluster)] == ["CronJob/team/nightly"]

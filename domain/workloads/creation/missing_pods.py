@@ -10,7 +10,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.refusals import (
     CreationRefusal,
@@ -108,7 +108,7 @@ def _creation_refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...
 def _has_run_since(job: JobView, part: JobPart, refused: int) -> bool:
     """Whether `part` repeats a job, as a CronJob does, and has created a run after the time of a refusal."""
     runs = (each.manifest["metadata"] for each in job.parts if each is not part and each.manifest)
-    times = (parse_time_or(each.get("creationTimestamp"), 0) for each in runs)
+    times = (creation_time_or(each, 0) for each in runs)
     return part.ref.kind in REPEATING_KINDS and max(times, default=0) > refused
 
 

@@ -31,7 +31,7 @@ from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 _MAX_DEPTH: Final = 16
 """No real job has so many levels."""
 
-NOT_CREATED: Final = b'"reason":"FailedCreate'
+_NOT_CREATED: Final = b'"reason":"FailedCreate'
 
 
 class JobNode:
@@ -200,7 +200,7 @@ class _ObjectsByNamespace:
         self.refused: dict[str, list[OwnerRef]] = defaultdict(list)
         read_kinds = {POD.name, *(kind.partition(".")[0] for kind in state.read_objects)}
         for found in list(state.read_objects.get(KUBE_EVENT.name, {}).values()):
-            if NOT_CREATED in found.body and (about := found.manifest["about"])["kind"] not in read_kinds:
+            if _NOT_CREATED in found.body and (about := found.manifest["about"])["kind"] not in read_kinds:
                 owner = OwnerRef(
                     sanitize_owner_kind(about["kind"]), sanitize_name(about["name"]), about["uid"]
                 )

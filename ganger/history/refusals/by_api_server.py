@@ -19,7 +19,7 @@ from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or, read_metadata
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.domain.workloads.creation.refusals import (
     CreationRefusal,
     is_duplicate_creation,
@@ -104,7 +104,7 @@ class _JobFollower:
         self._kinds = DeclaredKinds(cluster)
         self._delay_us = 0 if is_dump(cluster, cluster.state) else MAX_PAUSE_US
         self._creation_by_position = {
-            stored.position: parse_time_or(read_metadata(added.object).creation_timestamp, stored.at)
+            stored.position: creation_time_or(msgspec.json.decode(added.object)["metadata"], stored.at)
             for stored, added in payloads.items()
             if isinstance(added, ev.PodAdded | ev.ObjectObserved) and self._is_pod_or_run(added)
         }

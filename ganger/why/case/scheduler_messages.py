@@ -10,7 +10,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, is_eviction_event, stored_events
 from ganger.domain.workloads.read_kinds.other_schedulers import (
@@ -69,7 +69,7 @@ def _warnings_of_earlier_pods(case: Case, scheduler: str) -> Iterator[SchedulerM
     job = case.job
     if not job.parts or job.parts[0].manifest is None:
         return
-    created = parse_time_or(job.parts[0].manifest["metadata"].get("creationTimestamp"), 0)
+    created = creation_time_or(job.parts[0].manifest["metadata"], 0)
     since = max([created, *(pod.started_us or pod.created_us for pod in job.bound)])
     failed = {pod.key for pod in job.pods if pod.phase == "Failed"}
     names = OwnPodNames(case.cluster, case.state, job)

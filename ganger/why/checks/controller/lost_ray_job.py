@@ -11,7 +11,7 @@ from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.domain.workloads.jobs.reader import JobPart, OperatorProgress
 from ganger.domain.workloads.jobs.readers.ray import RayJobReader, is_ray_head
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
@@ -63,7 +63,7 @@ class LostRayJobCheck(Check):
 
 def _last_submission_time(case: Case, submitter: JobPart) -> int:
     """Return when the submitter's last Pod was created. Each Pod submits the job if the head lacks it."""
-    created = parse_time_or(metadata_of(submitter).get("creationTimestamp"), case.now)
+    created = creation_time_or(metadata_of(submitter), case.now)
     own = (pod for pod in case.job.pods if (JOB_NAME, submitter.ref.name) in pod.labels)
     return max((pod.created_us for pod in own), default=created)
 
