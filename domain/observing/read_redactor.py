@@ -24,6 +24,7 @@ from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_
 from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, SCHEDULING_KINDS_BY_NAME
+from ganger.domain.workloads.queues.refusals import is_over_kai_queue
 from ganger.domain.workloads.read_kinds.autoscaler_status import (
     AUTOSCALER_STATUS,
     DEFAULT_STATUS_NAMESPACE,
@@ -48,6 +49,7 @@ from ganger.domain.workloads.trimming.declaration import (
     FieldContent,
     Fields,
 )
+from ganger.domain.workloads.trimming.verdicts import ADMITTED
 
 _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, POD_STATUS)}
 _KNOWN_KINDS: Final = (*SCHEDULING_KINDS_BY_NAME.values(), *(each.kind for each in DECLARED.values()), EVENT)
@@ -96,7 +98,7 @@ _BEFORE_RESOURCE: Final = re.compile(r"^(?:requests\.|limits\.|count/|OutOf)")
 _NATIVE_RESOURCE: Final = re.compile(r"cpu|memory|(?:ephemeral-)?storage|hugepages-\d+[KMG]i")
 _POD_SECURITY_LEVEL: Final = re.compile(r"(?:baseline|restricted):(?:latest|v1\.\d+)")
 _SCHEDULER_MESSAGE: Final = re.compile(r"\d+/\d+ nodes are available: | to appear in scheduling queue")
-"""The forms of kube-scheduler's verdicts. Any other verdict is free text, and is removed as a whole."""
+"""The forms of kube-scheduler's verdicts."""
 _REASON: Final = re.compile(r"[A-Z][A-Za-z]*")
 _VERSION: Final = re.compile(r"v\d+(?:(?:alpha|beta)\d+)?")
 _STORAGE_CLASS_INFIX: Final = ".storageclass.storage.k8s.io/"
@@ -109,7 +111,7 @@ class ReadRedactor(Redactor):
 
     def redact_payload(self, payload: Payload) -> Payload:
         redacted = super().redact_payload(payload)
-        if isinstance(payload, VerdictObserved) and _SCHEDULER_MESSAGE.search(payload.message):
+        if isinstance(payload, VerdictObserved) and _has_reasons_in_message(payload):
             return replace(redacted, message=self._redact_message(payload.message))
         return redacted
 
@@ -315,6 +317,12 @@ class ReadRedactor(Redactor):
             return False
         is_native = name in _KINDS or _NATIVE_RESOURCE.fullmatch(name) is not None
         return is_native or word in self.resources or name in self.resources
+
+
+def _has_reasons_in_message(verdict: VerdictObserved) -> bool:
+    """Return True for kube-scheduler and queues. Any other verdict is free text, and is removed whole."""
+    is_of_queue = verdict.condition == ADMITTED or is_over_kai_queue(verdict)
+    return is_of_queue or _SCHEDULER_MESSAGE.search(verdict.message) is not None
 
 
 def _is_kubernetes_word(word: str) -> bool:

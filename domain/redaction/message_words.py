@@ -54,6 +54,7 @@ MESSAGE_WORDS: Final = frozenset(
     ConfigMap consuming follower leader cohort events inactive prioritization reclamation
     attempted avoided belongs comes counts earlier fail freed full later longer paused releasing stayed stuck
     not-evaluated threshold
+    allow allowable allows domains GPUs Non-preemptible overlapping Retry
     """.split()
 )
 """Mostly those of schedulers, queues, the API server, controllers, the kubelet and autoscalers.

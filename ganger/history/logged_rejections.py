@@ -62,6 +62,12 @@ class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     verdicts: Sequence[VerdictObserved] = ()
     stage: Stage = Stage.SCHEDULING
     end: Moment | None = None
+    vague_for_us: int = 0
+    """How long a queue took to give the exact reasons."""
+
+    @property
+    def time_of_reasons(self) -> int:
+        return self.at + self.vague_for_us
 
     @property
     def namespace(self) -> str:

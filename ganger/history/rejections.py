@@ -304,6 +304,8 @@ def rejection_notes(
         yield SNAPSHOT_NOTE
     if period.after < cluster.log.position_before_start():
         yield f"Earlier rejections were pruned, or not exported: {describe_log_start(cluster)}."
+        if cluster.is_observed and wanted.stage != Stage.SCHEDULING:
+            yield "A refusal that began earlier is listed only from its next repeat, if it has one."
     head = cluster.log.head()
     if head.position and head.at < period.since_us:
         yield f"The log ends before this period, at {rfc3339(head.at)}."

@@ -253,6 +253,7 @@ def resubmit_blocked_jobs(
                 ref not in changed_jobs
                 and ref not in queued
                 and before.job.missing
+                and case_in_fork(changed, ref).job.missing  # else the change has deleted it
                 and _blocks_pod_creation(findings_of(before))
             ):
                 yield submit_job(without, changed, ref)

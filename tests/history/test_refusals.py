@@ -1,5 +1,6 @@
 """The rejections by queues and by the API server, in recordings of real systems and in special cases."""
 
+from collections import defaultdict
 from random import Random
 
 import pytest
@@ -7,11 +8,14 @@ import pytest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import VerdictObserved
+from ganger.domain.observing.read_redactor import ReadRedactor
+from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.workloads.creation.missing_pods import pending_creation_of
 from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.queues.refusals import queue_refusal_reasons
 from ganger.history.attempts import attempts_of
 from ganger.history.rejections import RejectionFilter, list_rejections
+from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.questions.creating import spec_of
@@ -129,6 +133,9 @@ def test_reasons_have_no_names_or_figures(reason, message, reasons):
         condition="Admitted", reason=reason, message=message, scheduler="", since=0, subject="", uid=""
     )
     assert list(queue_refusal_reasons(verdict)) == reasons
+    redactor = ReadRedactor(Pseudonyms(defaultdict(lambda: "x")), {})
+    redactor.resources.add("nvidia.com/gpu")
+    assert list(queue_refusal_reasons(redactor.redact_payload(verdict))) == reasons
 
 
 def test_a_lost_race_does_not_divide_a_wait_for_quota(played, spans):
@@ -234,3 +241,15 @@ def test_a_run_with_an_invalid_age_hides_no_refusal(tmp_path, played):
     next(each for each in objects if each["kind"] == "Job")["metadata"]["creationTimestamp"] = "yesterday"
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         assert [each.gang for each in items_of(cluster)] == ["CronJob/team/nightly"]
+
+
+def test_a_cron_job_whose_run_was_just_refused_has_missed_it(sqlite_store, played):
+    run = {"template": {"spec": spec_of({"cpu": "1"})}}
+    spec = {"schedule": "@every 100s", "jobTemplate": {"spec": run}}
+    cron_job = played.create("CronJob", "nightly", api="batch/v1", spec=spec)
+    played.wait(101)
+    refuse_pod(played, cron_job)
+    played.record_until_now()
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
+    answer = why_job(cluster, Ref("CronJob", "team", "nightly"))
+    assert "controller.missedRuns" in [each.code for each in answer.findings]

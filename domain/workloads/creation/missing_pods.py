@@ -99,13 +99,13 @@ def _creation_refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...
     in_events = []
     for part in job.parts:
         newest = next(filter(None, map(parse_creation_refusal, events_of_job(state, job, part.uid))), None)
-        if newest and newest.said.last >= created and not _has_run_since(job, part, newest.said.last):
+        if newest and newest.said.last >= created and not has_run_since(job, part, newest.said.last):
             in_events.append(newest)
     in_status = (refusal_in_status(part.facts) for part in job.parts)
     return (*in_events, *filter(None, in_status))
 
 
-def _has_run_since(job: JobView, part: JobPart, refused: int) -> bool:
+def has_run_since(job: JobView, part: JobPart, refused: int) -> bool:
     """Whether `part` repeats a job, as a CronJob does, and has created a run after the time of a refusal."""
     runs = (each.manifest["metadata"] for each in job.parts if each is not part and each.manifest)
     times = (creation_time_or(each, 0) for each in runs)

@@ -113,5 +113,6 @@ def _print_answer(
     else:
         at_stage = f" at the stage {wanted.stage}" if wanted.stage else ""
         in_namespace = f" in namespace {wanted.namespace}" if wanted.namespace else ""
-        print_note(f"No rejections{at_stage}{in_namespace}.")
+        such = "such " if wanted.reason or wanted.cause else ""
+        print_note(f"No {such}rejections{at_stage}{in_namespace}.")
     sys.stdout.flush()  # the notes follow the table, also if both go to one file

@@ -91,13 +91,15 @@ def _add_rejections(page: TextLines, rejections: tuple[Rejection, ...]) -> None:
         if each.cause and not page.screen.is_pipe:  # for grep, each line is complete
             told.add(each.cause)
     alignments = {"POSITION": ">", "CAUSE" if is_explained else "REASONS": "~"}
-    spare = ("SCHEDULER", "REASONS", "FIT", "BY", "TIME") if is_explained else ("SCHEDULER", "BY")
+    spare = ["SCHEDULER", "REASONS", "FIT", "BY", "STOOD", "TIME", "STAGE", "OUTLOOK"]
+    if not is_explained:
+        spare.remove("REASONS")
     add_listing_table(
         page,
         headers,
         rows,
         align="".join(alignments.get(header, "<") for header in headers),
-        spare=[header for header in spare if header in headers],
+        spare=spare,
     )
 
 

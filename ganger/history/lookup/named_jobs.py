@@ -124,7 +124,16 @@ class JobFinder:
         view = view_of(self._state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
         if roots := root_groups_or_pods_of(self._state, [*view.groups, *view.pods]):
             return [FoundObject(kind, key, f"{normalize_kind(job.kind)}/{job.name}") for kind, key in roots]
-        return find_gangs_and_pods_of_job(cluster, self._state, job.kind, job.name, job.namespace, only=True)
+        try:
+            return find_gangs_and_pods_of_job(
+                cluster, self._state, job.kind, job.name, job.namespace, only=True
+            )
+        except NotFound as error:
+            if not any(part.manifest for part in view.parts):
+                raise
+            title = f"{normalize_kind(job.kind)}/{job.key}"
+            text = f"{title} has no Pods and no PodGroup: see `ganger why {title}`"
+            raise NotFound(text, name=job.name, kind=job.kind) from error
 
     def _prefer_job_over_matches(self, matches: list[FoundObject], text: str) -> NameMatch:
         """Return `matches`, or a job that fits `text` better: their owner, or one in our namespace."""

@@ -107,4 +107,5 @@ class StandingRefusals:
             reasons=report.reasons,
             message=report.message,
             events=self._positions,
+            vague_for_us=report.event.at - first.at,
         )

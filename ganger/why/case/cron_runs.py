@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING
 
+from ganger.domain.workloads.creation.missing_pods import has_run_since
 from ganger.domain.workloads.jobs.readers.batch import CronJobReader
 from ganger.history.gaps import gaps_between
 from ganger.why.case.case import Case
@@ -26,11 +27,22 @@ def cron_runs_or_error(case: Case) -> "CronRuns | str":
     from ganger.why.case.cron_schedules import compute_cron_runs
 
     manifest = case.job.parts[0].manifest or {}
+    refused_at = _time_of_standing_refusal(case)
     try:
-        runs = compute_cron_runs(manifest, case.now)
-        return runs if runs.missed is None else compute_cron_runs(manifest, _cron_jobs_recorded_until(case))
+        runs = compute_cron_runs(manifest, case.now, refused_at)
+        if runs.missed is None:
+            return runs
+        return compute_cron_runs(manifest, _cron_jobs_recorded_until(case), refused_at)
     except ValueError as error:
         return str(error)
+
+
+def _time_of_standing_refusal(case: Case) -> int:
+    """Return when the controller last failed to create a Job; 0 if it has created one since."""
+    top = case.job.parts[0]
+    times = (each.last for each in case.kube_events_about(top.uid) if each.reason == "FailedCreate")
+    refused_at = max(times, default=0)
+    return 0 if has_run_since(case.job, top, refused_at) else refused_at
 
 
 def may_miss_runs(case: Case) -> bool:

@@ -38,8 +38,11 @@ class CronRuns(NamedTuple):
         return self.missed is None and self.coming is not None and self.deadline != 0
 
 
-def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
-    """Return the missed and next runs. Raises ValueError, with field and rule, for an invalid field."""
+def compute_cron_runs(cron_job: Mapping[str, Any], now: int, refused_at: int = 0) -> CronRuns:
+    """Return the missed and next runs. Raises ValueError, with field and rule, for an invalid field.
+
+    `refused_at` is the last time at which the controller could not create a Job. That run gets no grace.
+    """
     _, spec, status = name_spec_and_status(cron_job)
     last, created = (
         status.time("lastScheduleTime"),
@@ -48,7 +51,7 @@ def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
     slack = 0 if last is None else _clock_tolerance_us(spec, last)
     first = next_run_time(spec, (last or created or now) + slack)
     second = None if first is None else next_run_time(spec, first)
-    overdue = now - _OVERDUE_GRACE_US - slack
+    overdue = max(now - _OVERDUE_GRACE_US - slack, refused_at)
     return CronRuns(
         missed=first if first is not None and first <= overdue else None,
         misses_more=second is not None and second <= overdue,

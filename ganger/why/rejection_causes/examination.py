@@ -42,9 +42,6 @@ _MAX_LIST_US: Final = 60 * SECOND
 _BURST_US: Final = SECOND
 """Another scheduler's verdicts and bindings of one cycle reach a record within this time."""
 
-_MISSED_RUN_US: Final = 180 * SECOND
-"""`why` does not count the run of a CronJob as missed at once, but it does after this time."""
-
 _NO_CAUSE: Final = Finding(
     code=f"{Stage.SCHEDULING}.nothingFound",
     status=Effect.UNKNOWN,
@@ -110,13 +107,12 @@ class PastGangs:
     def examine(self, rejection: LoggedRejection) -> Examination:
         """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
         first = self._examine_once(self._cases, rejection, self._position_to_examine(rejection))
-        if rejection.attempt is None and first.code in (Code.SCHEDULING_FITS_NOW, Code.QUEUE_HAS_QUOTA):
-            delay = _BURST_US
-        elif rejection.stage is Stage.CREATION and not first.needs_change:
-            delay = _MISSED_RUN_US
-        else:
+        if rejection.attempt is not None or first.code not in (
+            Code.SCHEDULING_FITS_NOW,
+            Code.QUEUE_HAS_QUOTA,
+        ):
             return first
-        position = rejection.while_standing(self._log.position_at(rejection.at + delay))
+        position = rejection.while_standing(self._log.position_at(rejection.time_of_reasons + _BURST_US))
         later = self._examine_once(self._later_cases, rejection, max(position, first.position))
         return later if later.needs_change else first
 
@@ -139,7 +135,7 @@ class PastGangs:
         if is_snapshot_without_history(self._cluster.state):
             return self._cluster.position
         if rejection.stage is not Stage.SCHEDULING:  # the object that reports it follows in the same batch
-            return rejection.while_standing(self._end_of_lists(rejection.at))
+            return rejection.while_standing(self._end_of_lists(rejection.time_of_reasons))
         if not self._was_read_in_list(rejection):
             return rejection.position
         end = self._end_of_lists(rejection.at)

@@ -351,6 +351,8 @@ def group_into_runs(
         has_fields = is_only_recorded or isinstance(payload, ev.Added | ev.Updated)
         changed = versions.compare(payload, stored.position) if has_fields else None
         change = changes.describe(payload, stored, changed)
+        if change is not None and runs and _is_source_of_verdict(stored, runs[-1]):
+            runs[-1].settled = stored.position
         if change is not None and change.is_noise:
             continue
         pod_change = pod_changes.get(stored.position)
@@ -391,6 +393,12 @@ def group_into_runs(
         else:
             in_row[source] = result, run
     return _mark_min_count_changes(runs)
+
+
+def _is_source_of_verdict(stored: StoredEvent, run: EventRun) -> bool:
+    """The log has a queue's verdict just before the object that it was read from, which the checks need."""
+    is_next = stored.position == run.settled + 1 and stored.at == run.first.at
+    return is_next and run.last.type == ev.VerdictObserved.__name__
 
 
 def _track_cancelled_eviction(run: EventRun, evicted_in: dict[tuple[str, int], EventRun]) -> None:

@@ -46,7 +46,7 @@ class MissedRunsCheck(Check):
     The causes are tested in the order of Kubernetes' syncCronJob. The controller writes no warning
     for a deadline that is too short or for `Forbid`, so these causes are computed from the schedule.
 
-    - `controller.missedRuns`: A CronJob has created no Job for a run that was due over a minute ago. The
+    - `controller.missedRuns`: A CronJob has no Job for a run that was refused, or due over a minute ago. The
       cause is `startingDeadlineSeconds`, `concurrencyPolicy: Forbid`, a refusal of the Job, or a stopped
       kube-controller-manager. Without `timeZone`, ganger assumes UTC, and allows up to 14 hours if the last
       run does not match the schedule. No run counts as missed during a gap of a record.

@@ -13,6 +13,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.why.case.case import Case
+from ganger.why.case.cron_runs import may_miss_runs
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import (
     condition_of,
@@ -39,6 +40,8 @@ class FinishedOrRemoteWorkloadCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         workload, top = stored_workload_manifest(case), parsed_top_level_job(case)
         if workload is None or case.job.pending or (top is not None and top.has_ended):
+            return
+        if may_miss_runs(case):  # the Workload is of an earlier run
             return
         if has_finished(workload):
             end = condition_of(workload, "Finished")
