@@ -100,6 +100,14 @@ SCHEDULER_CONFIGURATION = "KubeSchedulerConfiguration"
 """The `kind` of a change of the scheduler's configuration."""
 
 
+class BlamedHarm(enum.StrEnum):
+    """What would not have happened to a job without the blamed changes."""
+
+    CANNOT_START = "cannotStart"
+    WAITS = "waits"
+    PREEMPTED = "preempted"
+
+
 class Blame(msgspec.Struct, frozen=True):
     """The changes that stop a job, the oldest first. `limits` say why the search may have missed some."""
 
@@ -107,3 +115,4 @@ class Blame(msgspec.Struct, frozen=True):
     limits: tuple[str, ...] = ()
     operations: tuple[Operation, ...] = ()
     """The whole operations to which `changes` belong."""
+    harm: BlamedHarm = BlamedHarm.CANNOT_START
