@@ -116,3 +116,7 @@ class Blame(msgspec.Struct, frozen=True):
     operations: tuple[Operation, ...] = ()
     """The whole operations to which `changes` belong."""
     harm: BlamedHarm = BlamedHarm.CANNOT_START
+    is_tested: bool = True
+    """False if no trial can judge `changes`. They are then what differs since the job's last good run."""
+    is_harm: bool = True
+    """False for untested changes that are only named, since they need not be the cause."""
