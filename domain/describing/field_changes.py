@@ -12,6 +12,7 @@ from ganger.domain.findings.changes import FieldChange, FieldPath, ListItem
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.domain.workloads.kind_traits import traits_of
 
 INDEX: Final = "#"
 """The name in the identity of an item that only its place in the list identifies."""
@@ -32,10 +33,6 @@ _COLLECTIONS: Final = _AMOUNT_MAPS | _TEXT_MAPS | {"metadata", "spec", "status",
 
 _UNCOMPARED_PARTS: Final = ("apiVersion", "kind", SUMMARY)
 _COMPARED_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
-_COMPARED_STATUS: Final = {
-    "Node": ("allocatable", "capacity", "conditions"),
-    "Queue.scheduling.volcano.sh": ("state",),
-}
 _NOISE: Final[Mapping[object, tuple[str, ...]]] = {
     "annotations": ("kubectl.kubernetes.io/last-applied-configuration",),
     "conditions": ("lastHeartbeatTime", "lastTransitionTime", "message", "reason"),
@@ -56,7 +53,9 @@ def changed_fields(kind: str, before: Mapping[str, Any], after: Mapping[str, Any
 
 def _compared_fields(kind: str, manifest: Mapping[str, Any]) -> Manifest:
     compared = {name: value for name, value in manifest.items() if name not in _UNCOMPARED_PARTS}
-    for part, names in (("metadata", _COMPARED_METADATA), ("status", _COMPARED_STATUS.get(kind, ()))):
+    traits = traits_of(kind)
+    metadata = (*_COMPARED_METADATA, "generation") if traits.compares_generation else _COMPARED_METADATA
+    for part, names in (("metadata", metadata), ("status", traits.compared_status)):
         compared[part] = {name: _part_at(manifest.get(part), name) for name in names}
     return compared
 

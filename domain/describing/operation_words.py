@@ -8,7 +8,13 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.describing.change_words import describe_action, describe_field, field_name
-from ganger.domain.describing.operations import OutageStage, grouped, is_namespace_deletion, outage_stage
+from ganger.domain.describing.operations import (
+    OutageStage,
+    grouped,
+    is_deletion_mark,
+    is_deletion_stage,
+    outage_stage,
+)
 from ganger.domain.describing.recoveries import is_worsening
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, Operation
 from ganger.domain.findings.phrase import Phrase, Private, Ref, RefList
@@ -19,6 +25,7 @@ _STAGE_WORDS: Final = {
     OutageStage.CORDON: "was cordoned",
     OutageStage.SCALE_DOWN: "was marked for removal by an autoscaler",
     OutageStage.FAILURE: "became NotReady",
+    OutageStage.DELETION_MARK: "was marked for deletion",
     OutageStage.DELETION: "was deleted",
 }
 
@@ -36,7 +43,7 @@ def describe_operation(operation: Operation, *, names_job: bool = True) -> Phras
         return named if names_job else (differences,)
     if outage_stage(first):
         predicate = _describe_outage(operation, len(refs))
-    elif is_namespace_deletion(first):
+    elif is_deletion_stage(first):
         ends = [each for each in operation.changes if each.action is Action.DELETED]
         reached_by_all = ends[0] if len(ends) == len(refs) else first
         predicate = _join_predicates([describe_action(reached_by_all)], len(refs))
@@ -46,7 +53,7 @@ def describe_operation(operation: Operation, *, names_job: bool = True) -> Phras
         return (f"the scheduler's configuration {predicate}",)
     if first.kind == "Node":
         return (_describe_nodes(operation.changes, predicate),)
-    is_whole = first.action in (Action.CREATED, Action.DELETED) or is_namespace_deletion(first)
+    is_whole = first.action in (Action.CREATED, Action.DELETED) or is_deletion_stage(first)
     vague = predicate if is_whole else {Action.GREW: "grew"}.get(first.action, "changed")
     return (first.ref if len(refs) == 1 else RefList(refs), " ", Private(first.ref, predicate, vague))
 
@@ -58,7 +65,7 @@ def describe_change(change: Change) -> Phrase:
 def unnamed_changes(operation: Operation) -> list[Change]:
     """Return the changes whose field or values the words of `operation` leave out."""
     first = operation.changes[0]
-    if first.action is not Action.UPDATED or outage_stage(first) or is_namespace_deletion(first):
+    if first.action is not Action.UPDATED or outage_stage(first) or is_deletion_stage(first):
         return []
     named = _describe_writes(operation.changes)
     return [each for each in operation.changes if describe_action(each) not in named]
@@ -84,7 +91,9 @@ def _list_nodes(names: Iterable[str]) -> str:
 def _describe_outage(operation: Operation, nodes: int) -> str:
     """Name the stages that all nodes went through, and then count the nodes of each further stage."""
     by_nodes: dict[frozenset[Ref], list[str]] = defaultdict(list)
-    for changes in grouped(_without_shutdowns(operation.changes), outage_stage):
+    deleted = {each.ref for each in operation.changes if each.action is Action.DELETED}
+    outage = [each for each in operation.changes if not (is_deletion_mark(each) and each.ref in deleted)]
+    for changes in grouped(_without_shutdowns(outage), outage_stage):
         words = _describe_stage(changes, was_drained=operation.was_drained)
         by_nodes[frozenset(each.ref for each in changes)].append(words)
     clauses = []

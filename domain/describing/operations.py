@@ -1,7 +1,7 @@
 """Joins changes into operations: what a person would call one change.
 
-1. Join what happened to one object: the fields of one write, or the stages of a node's outage or of a
-   namespace's deletion.
+1. Join what happened to one object: the fields of one write, or the stages of a node's outage or of
+   another object's deletion.
 2. Join these steps if they are equal, and of like objects.
 3. Join the results that give the same labels many different values, such as each node's rack.
 """
@@ -17,6 +17,7 @@ from ganger.domain.describing.recoveries import PAUSE_US, READY, is_worsening
 from ganger.domain.findings.changes import DELETION_MARK, Action, Change, FieldChange, ListItem, Operation
 from ganger.domain.kube.taints import AUTOSCALER_TAINTS, NOT_READY_TAINTS
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.kind_traits import traits_of
 
 LONGEST_US: Final = 24 * 3600 * SECOND
 _MANY_VALUES: Final = 3
@@ -37,6 +38,7 @@ class OutageStage(enum.Enum):
     CORDON = enum.auto()
     SCALE_DOWN = enum.auto()
     FAILURE = enum.auto()
+    DELETION_MARK = enum.auto()
     DELETION = enum.auto()
 
 
@@ -103,9 +105,9 @@ def _first_position(joined: _Joined) -> int:
 def _steps_of(of_object: Sequence[Change]) -> Iterator[_Joined]:
     for outage in _outages(filter(outage_stage, of_object)):
         yield _Joined(outage, outage[0].writer)
-    for deletion in _deletions(filter(is_namespace_deletion, of_object)):
+    for deletion in _deletions(filter(is_deletion_stage, of_object)):
         yield _Joined(deletion, deletion[0].writer)
-    others = (each for each in of_object if not (outage_stage(each) or is_namespace_deletion(each)))
+    others = (each for each in of_object if not (outage_stage(each) or is_deletion_stage(each)))
     for written in grouped(others, _write_of):
         writers = [each.writer for each in written if each.writer]
         if len(set(writers)) == 1:  # a field that was removed has no known writer
@@ -120,16 +122,21 @@ def _write_of(change: Change) -> Hashable:
     return change.position, change.action, part, is_note(change)
 
 
+def is_deletion_stage(change: Change) -> bool:
+    """Whether a change marks an object for deletion, or ends that deletion. A node has `outage_stage`."""
+    return change.kind != "Node" and (is_deletion_mark(change) or change.action is Action.DELETED)
+
+
+def is_deletion_mark(change: Change) -> bool:
+    return any(field.path == DELETION_MARK and field.after for field in change.fields)
+
+
 def is_namespace_deletion(change: Change) -> bool:
-    """Whether a change marks a namespace for deletion, or ends that deletion."""
-    if change.kind != "Namespace":
-        return False
-    is_mark = any(field.path == DELETION_MARK and field.after for field in change.fields)
-    return is_mark or change.action is Action.DELETED
+    return change.kind == "Namespace" and is_deletion_stage(change)
 
 
 def _deletions(stages: Iterable[Change]) -> list[list[Change]]:
-    """Join each end of one namespace to the mark before it."""
+    """Join each end of one object to the mark before it."""
     deletions: list[list[Change]] = []
     for change in stages:
         follows_mark = deletions and deletions[-1][-1].action is Action.UPDATED
@@ -146,6 +153,8 @@ def outage_stage(change: Change) -> OutageStage | None:
         return None
     if change.action is Action.DELETED:
         return OutageStage.DELETION
+    if is_deletion_mark(change):
+        return OutageStage.DELETION_MARK
     match change.fields[:1]:
         case [FieldChange(path=("spec", "unschedulable"), after=True)]:
             return OutageStage.CORDON
@@ -217,6 +226,8 @@ def _values_of(step: _Joined) -> Hashable:
 def _compared_values(field: FieldChange) -> Hashable:
     if field.path in (("status", "allocatable", "memory"), ("status", "allocatable", "ephemeral-storage")):
         return is_worsening(field)  # like nodes differ by a few kilobytes
+    if field.path == DELETION_MARK:
+        return None
     return field.after if _is_label(field) else repr((field.before, field.after))
 
 
@@ -249,10 +260,12 @@ def _is_label(field: FieldChange) -> bool:
 
 
 def is_note(change: Change) -> bool:
-    """Whether a change is of an annotation, or of a label with a time. Programs rewrite both all day."""
+    """Whether a change is of an annotation, a gauge or a label with a time. Programs rewrite them all day."""
     if change.action is not Action.UPDATED:
         return False
     field = change.fields[0]
+    if field.path[0] in traits_of(change.kind).gauges:
+        return True
     if _is_label(field):
         return _TIME.fullmatch(str(field.after or field.before)) is not None
     return change.kind == "Node" and field.path[:2] == ("metadata", "annotations")

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from itertools import accumulate
 
-from ganger.domain.findings.changes import FieldChange, FieldPath, ListItem
+from ganger.domain.findings.changes import DELETION_MARK, FieldChange, FieldPath, ListItem
 from ganger.domain.log.envelope import USER, item_step, path_step
 from ganger.domain.log.events import Event
 
@@ -23,6 +23,8 @@ def writer_of(event: Event, field: FieldChange | None) -> str | None:
         return writers.object or None
     if field.after is None and not writers.audited:
         return None  # a removed field has no manager
+    if field.path == DELETION_MARK and not writers.audited:
+        return None  # the API server sets it
     if writers.object and field.path[:1] != ("status",):
         return writers.object  # the fields of a new object are its creator's
     return _sole_writer(writers.fields, field.path)

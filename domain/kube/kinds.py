@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.errors import AlreadyExists, BadRequest, Conflict, NotFound
+from ganger.domain.kube.traits import DEFAULT_TRAITS, OF_JOB, Traits
 
 SCHEDULING = "scheduling.k8s.io"
 STORAGE = "storage.k8s.io"
@@ -26,6 +27,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     short: tuple[str, ...] = ()
     namespaced: bool = True
     converted: tuple[str, ...] = ()
+    traits: Traits = DEFAULT_TRAITS
 
     @property
     def singular(self) -> str:
@@ -54,9 +56,16 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return f"{namespace}/{name}" if self.namespaced else name
 
 
-NODE = Kind(name="Node", versions=("v1",), plural="nodes", short=("no",), namespaced=False)
+NODE = Kind(
+    name="Node",
+    versions=("v1",),
+    plural="nodes",
+    short=("no",),
+    namespaced=False,
+    traits=Traits(compared_status=("allocatable", "capacity", "conditions")),
+)
 NAMESPACE = Kind(name="Namespace", versions=("v1",), plural="namespaces", short=("ns",), namespaced=False)
-POD = Kind(name="Pod", versions=("v1",), plural="pods", short=("po",))
+POD = Kind(name="Pod", versions=("v1",), plural="pods", short=("po",), traits=OF_JOB)
 POD_GROUP = Kind(
     name="PodGroup",
     group=SCHEDULING,
@@ -64,6 +73,7 @@ POD_GROUP = Kind(
     plural="podgroups",
     short=("pg",),
     converted=("v1alpha2", "v1"),
+    traits=Traits(belongs_to_job=True, shares_out=True),
 )
 COMPOSITE_POD_GROUP = Kind(
     name="CompositePodGroup",
@@ -71,6 +81,7 @@ COMPOSITE_POD_GROUP = Kind(
     versions=("v1alpha3", "v1beta1"),
     plural="compositepodgroups",
     short=("cpg",),
+    traits=Traits(belongs_to_job=True, shares_out=True),
 )
 WORKLOAD = Kind(
     name="Workload",
@@ -79,6 +90,7 @@ WORKLOAD = Kind(
     plural="workloads",
     short=("wl",),
     converted=("v1alpha2", "v1alpha1", "v1"),
+    traits=OF_JOB,
 )
 PRIORITY_CLASS = Kind(
     name="PriorityClass",
@@ -87,6 +99,7 @@ PRIORITY_CLASS = Kind(
     plural="priorityclasses",
     short=("pc",),
     namespaced=False,
+    traits=Traits(immutable=("value", "preemptionPolicy")),
 )
 POD_DISRUPTION_BUDGET = Kind(
     name="PodDisruptionBudget",
@@ -97,10 +110,19 @@ POD_DISRUPTION_BUDGET = Kind(
 )
 
 PERSISTENT_VOLUME = Kind(
-    name="PersistentVolume", versions=("v1",), plural="persistentvolumes", short=("pv",), namespaced=False
+    name="PersistentVolume",
+    versions=("v1",),
+    plural="persistentvolumes",
+    short=("pv",),
+    namespaced=False,
+    traits=Traits(has_data=True, immutable=("spec.csi", "spec.nodeAffinity", "spec.volumeMode")),
 )
 PERSISTENT_VOLUME_CLAIM = Kind(
-    name="PersistentVolumeClaim", versions=("v1",), plural="persistentvolumeclaims", short=("pvc",)
+    name="PersistentVolumeClaim",
+    versions=("v1",),
+    plural="persistentvolumeclaims",
+    short=("pvc",),
+    traits=Traits(is_claim=True, has_data=True, immutable=("spec",)),
 )
 STORAGE_CLASS = Kind(
     name="StorageClass",
@@ -109,27 +131,71 @@ STORAGE_CLASS = Kind(
     plural="storageclasses",
     short=("sc",),
     namespaced=False,
+    traits=Traits(immutable=("provisioner", "reclaimPolicy", "volumeBindingMode")),
 )
-CSI_NODE = Kind(name="CSINode", group=STORAGE, versions=("v1",), plural="csinodes", namespaced=False)
-CSI_DRIVER = Kind(name="CSIDriver", group=STORAGE, versions=("v1",), plural="csidrivers", namespaced=False)
+CSI_NODE = Kind(
+    name="CSINode",
+    group=STORAGE,
+    versions=("v1",),
+    plural="csinodes",
+    namespaced=False,
+    traits=Traits(is_reported=True, is_part_of_node=True),
+)
+CSI_DRIVER = Kind(
+    name="CSIDriver",
+    group=STORAGE,
+    versions=("v1",),
+    plural="csidrivers",
+    namespaced=False,
+    traits=Traits(immutable=("spec.attachRequired", "spec.volumeLifecycleModes")),
+)
 CSI_STORAGE_CAPACITY = Kind(
-    name="CSIStorageCapacity", group=STORAGE, versions=("v1",), plural="csistoragecapacities"
+    name="CSIStorageCapacity",
+    group=STORAGE,
+    versions=("v1",),
+    plural="csistoragecapacities",
+    traits=Traits(is_reported=True, gauges=("capacity", "maximumVolumeSize")),
 )
 VOLUME_ATTACHMENT = Kind(
-    name="VolumeAttachment", group=STORAGE, versions=("v1",), plural="volumeattachments", namespaced=False
+    name="VolumeAttachment",
+    group=STORAGE,
+    versions=("v1",),
+    plural="volumeattachments",
+    namespaced=False,
+    traits=OF_JOB,
 )
 DEVICE_CLASS = Kind(
     name="DeviceClass", group=RESOURCE, versions=("v1",), plural="deviceclasses", namespaced=False
 )
 RESOURCE_SLICE = Kind(
-    name="ResourceSlice", group=RESOURCE, versions=("v1",), plural="resourceslices", namespaced=False
+    name="ResourceSlice",
+    group=RESOURCE,
+    versions=("v1",),
+    plural="resourceslices",
+    namespaced=False,
+    traits=Traits(is_reported=True),
 )
-RESOURCE_CLAIM = Kind(name="ResourceClaim", group=RESOURCE, versions=("v1",), plural="resourceclaims")
+RESOURCE_CLAIM = Kind(
+    name="ResourceClaim",
+    group=RESOURCE,
+    versions=("v1",),
+    plural="resourceclaims",
+    traits=Traits(is_claim=True, immutable=("spec",)),
+)
 RESOURCE_CLAIM_TEMPLATE = Kind(
-    name="ResourceClaimTemplate", group=RESOURCE, versions=("v1",), plural="resourceclaimtemplates"
+    name="ResourceClaimTemplate",
+    group=RESOURCE,
+    versions=("v1",),
+    plural="resourceclaimtemplates",
+    traits=Traits(immutable=("spec",)),
 )
 DEVICE_TAINT_RULE = Kind(
-    name="DeviceTaintRule", group=RESOURCE, versions=("v1",), plural="devicetaintrules", namespaced=False
+    name="DeviceTaintRule",
+    group=RESOURCE,
+    versions=("v1",),
+    plural="devicetaintrules",
+    namespaced=False,
+    traits=Traits(only_restricts=True),
 )
 
 VOLUME_KINDS = (

@@ -16,6 +16,7 @@ from ganger.domain.describing.operations import pool_of
 from ganger.domain.describing.recoveries import PAUSE_US, can_take_back, is_worsening, with_recoveries_applied
 from ganger.domain.describing.writers import writer_of
 from ganger.domain.findings.changes import (
+    DELETION_MARK,
     SCHEDULER_CONFIGURATION,
     Action,
     Change,
@@ -31,45 +32,20 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import Event, NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE, KAI_QUEUE, KAI_TOPOLOGY, VOLCANO_QUEUE
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
-from ganger.domain.workloads.read_kinds.policies import (
-    LIMIT_RANGE,
-    RESOURCE_QUOTA,
-    RUNTIME_CLASS,
-    SERVICE_ACCOUNT,
-)
+from ganger.domain.workloads.kind_traits import candidate_kinds, traits_of
 from ganger.history.gaps import gaps_between
 from ganger.history.recent_versions import RecentVersions, Version
+from ganger.history.routine_changes import (
+    edited_fields,
+    is_made_for_job,
+    is_routine_creation,
+    is_routine_deletion,
+    keys_worth_reading,
+    without_parts_of_nodes,
+)
 from ganger.worker.folded_log import first_state
 
-_STORED_KINDS: Final = (
-    kinds.NAMESPACE,
-    kinds.PRIORITY_CLASS,
-    kinds.STORAGE_CLASS,
-    kinds.DEVICE_CLASS,
-    kinds.RESOURCE_SLICE,
-    kinds.DEVICE_TAINT_RULE,
-    kinds.RESOURCE_CLAIM_TEMPLATE,
-)
-_READ_KINDS: Final = (
-    RESOURCE_QUOTA,
-    LIMIT_RANGE,
-    RUNTIME_CLASS,
-    SERVICE_ACCOUNT,
-    VOLCANO_QUEUE,
-    HYPER_NODE,
-    KAI_QUEUE,
-    KAI_TOPOLOGY,
-    NODE_POOL,
-    *(each for each in KUEUE_KINDS if each is not KUEUE_WORKLOAD),
-)
-_KINDS: Final = {each.name: each for each in _STORED_KINDS} | {each.name: each.kind for each in _READ_KINDS}
-"""The kinds whose changes last, besides nodes and gangs, by their names in the log."""
-
-_RESOURCES: Final = frozenset(each.resource for each in (kinds.NODE, kinds.POD, *_KINDS.values()))
-_RESTRICTING_KINDS: Final = (RESOURCE_QUOTA.name, kinds.DEVICE_TAINT_RULE.name)
+_RESOURCES: Final = frozenset(each.resource for each in (kinds.POD, *candidate_kinds().values()))
 _GANG: Final = ("spec", "schedulingPolicy", "gang")
 _CORDON: Final = ("spec", "unschedulable")
 _TAINTS: Final = ("spec", "taints")
@@ -93,11 +69,14 @@ class LoggedChanges(NamedTuple):
     """Returns the changes of which operations consist, also the helpful ones and those taken back."""
 
 
-def read_changes(week: RecentVersions, namespace: str | None) -> LoggedChanges:
-    """Return the changes inside a namespace; for "" inside all, and for None of the cluster-wide objects."""
+def read_changes(week: RecentVersions, namespace: str | None, *, with_storage: bool = True) -> LoggedChanges:
+    """Return the changes inside a namespace; for "" inside all, and for None of the cluster-wide objects.
+
+    The cluster-wide objects of storage can be left out, for a job without volumes.
+    """
     prefix = f"{namespace}/" if namespace else ""
     if namespace is None:
-        versions = _cluster_wide_versions(week)
+        versions = _cluster_wide_versions(week, with_storage=with_storage)
     else:
         versions = chain(_object_versions(week, prefix), _gang_versions(week, prefix))
     objects: dict[tuple[str, str], _ObjectChanges] = defaultdict(lambda: _ObjectChanges(week))
@@ -106,11 +85,11 @@ def read_changes(week: RecentVersions, namespace: str | None) -> LoggedChanges:
         objects[version.kind, version.key].add(version)
     lasting = [change for each in objects.values() for change in each.lasting() if _can_stop_a_job(change)]
     histories = [each.history for each in objects.values() if each.history]
-    if namespace is not None:
-        deletions = list(_deletions_of_claims(week, prefix))
-        lasting += (each for each in deletions if each.taken_back is None)
-        histories += ([each] for each in deletions)
-    return LoggedChanges(lasting, lambda: chain.from_iterable(map(_made_changes, histories)))
+
+    def made() -> Iterator[Change]:
+        return without_parts_of_nodes([change for each in histories for change in _made_changes(each)])
+
+    return LoggedChanges(lasting, made)
 
 
 def read_single_changes(period: RecentVersions, namespace: str | None) -> Iterator[Change]:
@@ -122,11 +101,13 @@ def read_single_changes(period: RecentVersions, namespace: str | None) -> Iterat
         versions = _cluster_wide_versions(period)
     else:
         versions = _object_versions(period, f"{namespace}/")
-        yield from _deletions_of_claims(period, f"{namespace}/")
     yield from changes_between_versions(period, versions)
 
 
-def changes_between_versions(period: RecentVersions, versions: Iterable[Version]) -> Iterator[Change]:
+def changes_between_versions(
+    period: RecentVersions, versions: Iterable[Version], *, with_routine: bool = False
+) -> Iterator[Change]:
+    compare = changed_fields if with_routine else edited_fields
     manifests: dict[tuple[str, str], Manifest | None] = {}
     for version in versions:
         before = manifests.get((version.kind, version.key))
@@ -134,11 +115,13 @@ def changes_between_versions(period: RecentVersions, versions: Iterable[Version]
         if version.event.position <= period.after:
             continue
         if version.manifest is None:
-            yield _change(Action.DELETED, version, before)
+            if with_routine or not is_routine_deletion(version.kind, before):
+                yield _change(Action.DELETED, version, before)
         elif before is None:
-            yield _change(Action.CREATED, version, version.manifest)
+            if with_routine or not is_routine_creation(version.kind, version.manifest):
+                yield _change(Action.CREATED, version, version.manifest)
         else:
-            for field in changed_fields(version.kind, before, version.manifest):
+            for field in compare(version.kind, before, version.manifest):
                 yield _change(Action.UPDATED, version, before, field)
 
 
@@ -149,32 +132,43 @@ def versions_for_namespace(period: RecentVersions, namespace: str) -> Iterator[V
     yield from _gang_versions(period, f"{namespace}/")
 
 
-def _cluster_wide_versions(week: RecentVersions) -> Iterator[Version]:
-    return chain(week.of_nodes(), _object_versions(week, None), _configurations(week))
+def namespace_concerned_by(change: Change) -> str:
+    """Return the namespace whose jobs the change of an object can affect; "" for all."""
+    return "" if traits_of(change.kind).is_reported else change.ref.namespace
 
 
-def _object_versions(week: RecentVersions, prefix: str | None) -> Iterator[Version]:
-    for name, kind in _KINDS.items():
-        if kind.namespaced == (prefix is not None):
-            subjects = week.log.subjects_with_prefix(f"{kind.name}/{prefix or ''}")
-            yield from week.of_objects(name, (subject.partition("/")[2] for subject in subjects))
+def _is_for_one_namespace(kind: kinds.Kind) -> bool:
+    return kind.namespaced and not kind.traits.is_reported
 
 
-def _deletions_of_claims(week: RecentVersions, prefix: str) -> Iterator[Change]:
-    """Yield the deletions of volume claims without an owner. All else in the life of a claim is routine."""
-    kind = kinds.PERSISTENT_VOLUME_CLAIM.name
-    subjects = week.log.subjects_with_prefix(f"{kind}/{prefix}")
-    claims: dict[str, Manifest] = {}
-    deletions: dict[str, Change] = {}
-    for version in week.of_objects(kind, (subject.partition("/")[2] for subject in subjects)):
+def _cluster_wide_versions(week: RecentVersions, *, with_storage: bool = True) -> Iterator[Version]:
+    yield from week.of_nodes()
+    for name, kind in candidate_kinds().items():
+        is_wanted = with_storage or kind not in kinds.VOLUME_KINDS
+        if is_wanted and kind is not kinds.NODE and not _is_for_one_namespace(kind):
+            yield from _versions_of_kind(week, name, "")
+    yield from _configurations(week)
+
+
+def _object_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
+    for name, kind in candidate_kinds().items():
+        if _is_for_one_namespace(kind):
+            yield from _versions_of_kind(week, name, prefix)
+
+
+def _versions_of_kind(week: RecentVersions, name: str, prefix: str) -> Iterator[Version]:
+    """Yield the versions of the objects whose keys have a prefix, unless they were made for a job."""
+    kind = candidate_kinds()[name]
+    subjects = week.log.subjects_with_prefix(f"{kind.name}/{prefix}")
+    if not subjects:
+        return
+    keys = keys_worth_reading(week.state, kind, (subject.partition("/")[2] for subject in subjects))
+    is_of_job: dict[str, bool] = {}
+    for version in week.of_objects(name, keys):
         if version.manifest is not None:
-            claims[version.key] = version.manifest
-            if deletion := deletions.pop(version.key, None):
-                yield replace(deletion, taken_back=version.event.at)
-        elif (claim := claims.pop(version.key, None)) and not claim["metadata"].get("ownerReferences"):
-            claim["metadata"].pop("deletionTimestamp", None)
-            deletions[version.key] = replace(_change(Action.DELETED, version, claim), manifest=claim)
-    yield from deletions.values()
+            is_of_job[version.key] = is_made_for_job(week.state, name, version.manifest)
+        if not is_of_job.get(version.key):
+            yield version
 
 
 def _gang_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
@@ -217,33 +211,49 @@ class _ObjectChanges:
             self._manifest = version.manifest
             return
         if version.manifest is None:
-            self._deletion = self._add_whole(Action.DELETED, version, self._manifest)
+            self._add_deletion(version)
             return
         if self._deletion is not None:
             self._add_return(version, self._deletion)
         if self._manifest is not None:
-            for field in changed_fields(version.kind, self._manifest, version.manifest):
+            for field in edited_fields(version.kind, self._manifest, version.manifest):
                 self._add_update(_change(Action.UPDATED, version, self._manifest, field))
-        elif version.kind != SCHEDULER_CONFIGURATION and self._week.is_creation(
-            version.event, version.manifest
-        ):
+        elif self._is_creation(version, version.manifest):
             self._creation = self._add_whole(Action.CREATED, version, version.manifest)
         self._manifest = version.manifest
         self._deletion = None
+
+    def _is_creation(self, first: Version, manifest: Manifest) -> bool:
+        if first.kind == SCHEDULER_CONFIGURATION or is_routine_creation(first.kind, manifest):
+            return False
+        return self._week.is_creation(first.event, manifest)
+
+    def _add_deletion(self, version: Version) -> None:
+        """Add the end of an object. Undoing it also removes a mark that is older than the week."""
+        if is_routine_deletion(version.kind, self._manifest):
+            self._manifest = self._creation = None
+            self._updates = []
+            return
+        if self._manifest is not None and not any(_is_within(each, DELETION_MARK) for each in self._updates):
+            self._manifest["metadata"].pop("deletionTimestamp", None)
+        self._deletion = self._add_whole(Action.DELETED, version, self._manifest)
 
     def _add_whole(self, action: Action, version: Version, manifest: Manifest | None) -> Change:
         self.history.append(replace(_change(action, version, manifest), manifest=manifest))
         return self.history[-1]
 
     def _add_return(self, version: Version, deletion: Change) -> None:
-        """Take back a deletion. A restriction that was gone for a while is a new one."""
+        """Take back a deletion.
+
+        A restriction that was gone for a while is a new one. So is an object whose rules the log lacks.
+        """
         self.history[-1] = replace(deletion, taken_back=version.event.at)
-        if version.event.at - deletion.at <= PAUSE_US:
-            return
-        if version.kind in _RESTRICTING_KINDS:
+        traits = traits_of(version.kind)
+        was_long_gone = version.event.at - deletion.at > PAUSE_US
+        if not traits.is_evaluated or (was_long_gone and traits.only_restricts):
             self._manifest = None
             self._updates = []
-        elif self._manifest is not None:
+        elif was_long_gone and self._manifest is not None and not traits.is_claim:
             self._add_whole(Action.CREATED, version, version.manifest)
 
     def _add_update(self, update: Change) -> None:
@@ -277,7 +287,7 @@ class _ObjectChanges:
     def lasting(self) -> list[Change]:
         """Return the changes. A deleted node keeps its creation, which shows whether it replaced another."""
         creation, deletion = self._creation, self._deletion
-        if self._manifest is None or (deletion and deletion.kind in _RESTRICTING_KINDS):
+        if self._manifest is None or (deletion and traits_of(deletion.kind).only_restricts):
             return []
         if deletion and deletion.kind != kinds.NODE.name:
             creation = None
@@ -307,7 +317,7 @@ def _made_changes(history: Sequence[Change]) -> list[Change]:
         if change.action is Action.DELETED:
             if change.taken_back is None or change.taken_back - change.at > PAUSE_US:
                 gone_at = change.at
-        elif change.action is Action.CREATED or change.kind in _RESTRICTING_KINDS:
+        elif change.action is Action.CREATED or traits_of(change.kind).only_restricts:
             changes[index] = replace(change, taken_back=change.taken_back or gone_at)
     return changes
 
@@ -393,7 +403,9 @@ def _with_field(change: Change, field: FieldChange) -> Change:
 
 
 def _can_stop_a_job(change: Change) -> bool:
-    """Return False for a cordon or a taint that was lifted, and for all of a group but its minimum."""
+    """Return False for a lifted cordon, taint or deletion mark, and for all of a group but its minimum."""
+    if _is_within(change, DELETION_MARK) and change.fields[0].after is None:
+        return False
     if change.kind in (POD_GROUP, COMPOSITE):
         return _is_within(change, _GANG)
     if change.kind == kinds.NODE.name and change.fields:

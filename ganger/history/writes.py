@@ -10,6 +10,7 @@ from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Chan
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import kinds
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.kind_traits import traits_of
 from ganger.history.lasting_changes import (
     changes_between_versions,
     versions_for_namespace,
@@ -19,7 +20,6 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.recent_versions import RecentVersions, Version
 
 _LONGEST_REPLY_US: Final = 60 * SECOND
-_KINDS_WITH_PODS: Final = (kinds.NODE, kinds.POD, kinds.POD_GROUP, kinds.COMPOSITE_POD_GROUP, kinds.WORKLOAD)
 _BOOKKEEPING: Final = (("metadata", "annotations"), ("metadata", "finalizers"))
 
 
@@ -36,12 +36,15 @@ def read_writes(period: RecentVersions, namespace: str, named: Iterable[Ref]) ->
 
     Unlike the operations of `read_changes`, they include each repair, such as the end of a short cordon.
     """
-    versions = list(versions_for_namespace(period, namespace))
-    known = {(each.kind, each.key) for each in versions}
-    for kind, key in sorted(set(_kinds_and_keys(named)) - known):
+    own = set(_kinds_and_keys(named))
+    versions = [
+        each for each in versions_for_namespace(period, namespace) if (each.kind, each.key) not in own
+    ]
+    for kind, key in sorted(own):
         versions += period.of_objects(kind, [key])
-    by_object = grouped(versions, lambda each: (each.kind, each.key))
-    writes = (write for of_object in by_object for write in _writes_of_object(period, of_object))
+    writes: list[Write] = []
+    for of_object in grouped(versions, lambda each: (each.kind, each.key)):
+        writes += _writes_of_object(period, of_object, is_named=(of_object[0].kind, of_object[0].key) in own)
     return sorted(writes, key=lambda each: each.position)
 
 
@@ -49,19 +52,22 @@ def _kinds_and_keys(refs: Iterable[Ref]) -> Iterator[tuple[str, str]]:
     """Yield the objects as the log names them, except for nodes, jobs and their Pods."""
     for ref in refs:
         stored = kinds.find_kind(ref.kind)
-        if stored is not None and stored not in _KINDS_WITH_PODS:
+        if stored is not None and stored is not kinds.NODE and not stored.traits.belongs_to_job:
             yield stored.name, ref.key
         elif recorded := find_recorded_kind(ref.kind):
             yield recorded.qualified_name, ref.key
 
 
-def _writes_of_object(period: RecentVersions, versions: Sequence[Version]) -> Iterator[Write]:
+def _writes_of_object(
+    period: RecentVersions, versions: Sequence[Version], *, is_named: bool
+) -> Iterator[Write]:
     """Yield the writes of one object.
 
     A change can take effect only with a controller's reply: a node loses the taint of its cordon, or a quota
     gets its new status. So a reply stands for that change, and the start of a node for its creation.
     """
-    history = [each for each in changes_between_versions(period, versions) if not is_note(each)]
+    changes = changes_between_versions(period, versions, with_routine=is_named)
+    history = [each for each in changes if traits_of(each.kind).gauges or not is_note(each)]
     if _existed_before(period, versions[0]):
         history = [each for each in history if each.position != versions[0].event.position]
     changed_at = {each.position for each in history}
@@ -93,7 +99,7 @@ def _completes_creation(earlier: Change, change: Change) -> bool:
         return False
     if change.kind == kinds.NODE.name:
         return is_improvement(change.fields[0]) and change.fields[0].path != ("spec", "unschedulable")
-    return change.kind in (kinds.PERSISTENT_VOLUME_CLAIM.name, kinds.RESOURCE_CLAIM.name)
+    return traits_of(change.kind).is_claim
 
 
 def _is_bookkeeping(change: Change) -> bool:

@@ -31,6 +31,7 @@ from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.history import MAX_PAUSE_US
+from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import Case
 
@@ -56,7 +57,7 @@ class JobNeeds:
     def is_concerned_by(self, change: Change) -> bool:
         """Return False for other namespaces, other pools of nodes, and labels that nothing names."""
         if change.kind != NODE.name:
-            return change.action is Action.GREW or change.ref.namespace in ("", self.namespace)
+            return change.action is Action.GREW or namespace_concerned_by(change) in ("", self.namespace)
         match change.fields[0].path if change.fields else ():
             case ("metadata", "labels" | "annotations", str(key)):
                 name = canonical_json(key)

@@ -3,6 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.traits import OF_JOB, SHARES_OUT, Traits
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 _VOLCANO: Final = "scheduling.volcano.sh"
@@ -11,7 +12,14 @@ KAI_LAST_START: Final = "kai.scheduler/last-start-timestamp"
 KAI_LAST_EVICTION: Final = "kai.scheduler/last-eviction-timestamp"
 
 VOLCANO_QUEUE: Final = ReadKind(
-    Kind(name="Queue", group=_VOLCANO, versions=("v1beta1",), plural="queues", namespaced=False),
+    Kind(
+        name="Queue",
+        group=_VOLCANO,
+        versions=("v1beta1",),
+        plural="queues",
+        namespaced=False,
+        traits=Traits(shares_out=True, compared_status=("state",)),
+    ),
     fields(
         spec=fields(
             "weight",
@@ -25,7 +33,7 @@ VOLCANO_QUEUE: Final = ReadKind(
 )
 
 VOLCANO_POD_GROUP: Final = ReadKind(
-    Kind(name="PodGroup", group=_VOLCANO, versions=("v1beta1",), plural="podgroups"),
+    Kind(name="PodGroup", group=_VOLCANO, versions=("v1beta1",), plural="podgroups", traits=OF_JOB),
     fields(
         spec=fields(
             "minMember",
@@ -63,7 +71,7 @@ HYPER_NODE: Final = ReadKind(
 )
 
 KAI_QUEUE: Final = ReadKind(
-    Kind(name="Queue", group=_KAI, versions=("v2",), plural="queues", namespaced=False),
+    Kind(name="Queue", group=_KAI, versions=("v2",), plural="queues", namespaced=False, traits=SHARES_OUT),
     fields(
         spec=fields(
             "priority preemptMinRuntime reclaimMinRuntime",
@@ -75,7 +83,7 @@ KAI_QUEUE: Final = ReadKind(
 )
 
 KAI_POD_GROUP: Final = ReadKind(
-    Kind(name="PodGroup", group=_KAI, versions=("v2alpha2",), plural="podgroups"),
+    Kind(name="PodGroup", group=_KAI, versions=("v2alpha2",), plural="podgroups", traits=OF_JOB),
     fields(
         spec=fields(
             "preemptibility preemptionDelay",
@@ -108,6 +116,12 @@ GANG_QUEUE_KINDS: Final = (
 
 
 BIND_REQUEST: Final = ReadKind(
-    Kind(name="BindRequest", group="scheduling.run.ai", versions=("v1alpha2",), plural="bindrequests"),
+    Kind(
+        name="BindRequest",
+        group="scheduling.run.ai",
+        versions=("v1alpha2",),
+        plural="bindrequests",
+        traits=OF_JOB,
+    ),
     fields(spec=fields(names="selectedNode"), status=fields("phase", reason=FieldContent.TEXT)),
 )

@@ -8,6 +8,7 @@ The same is true of `status.effectiveQuotas`, which shows that the quotas of the
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.traits import DEFAULT_TRAITS, OF_JOB, SHARES_OUT, Traits
 from ganger.domain.workloads.trimming.declaration import (
     CONDITIONS,
     REPLACED_SLICE,
@@ -21,8 +22,17 @@ KUEUE_GROUP: Final = "kueue.x-k8s.io"
 KUEUE_VERSIONS: Final = ("v1beta2", "v1beta1")
 
 
-def _kueue_kind(name: str, plural: str, kept: Fields, *, namespaced: bool = False) -> ReadKind:
-    kind = Kind(name=name, group=KUEUE_GROUP, versions=KUEUE_VERSIONS, plural=plural, namespaced=namespaced)
+def _kueue_kind(
+    name: str, plural: str, kept: Fields, traits: Traits = DEFAULT_TRAITS, *, namespaced: bool = False
+) -> ReadKind:
+    kind = Kind(
+        name=name,
+        group=KUEUE_GROUP,
+        versions=KUEUE_VERSIONS,
+        plural=plural,
+        namespaced=namespaced,
+        traits=traits,
+    )
     return ReadKind(kind, kept)
 
 
@@ -74,6 +84,7 @@ KUEUE_WORKLOAD: Final = _kueue_kind(
             schedulingStats=fields(evictions=fields("count reason underlyingCause")),
         ),
     ),
+    OF_JOB,
     namespaced=True,
 )._replace(annotations=(REPLACED_SLICE,))
 
@@ -98,10 +109,15 @@ CLUSTER_QUEUE: Final = _kueue_kind(
         },
         status=fields(conditions=CONDITIONS, effectiveQuotas=fields(), fairSharing=fields()),
     ),
+    SHARES_OUT,
 )
 
 LOCAL_QUEUE: Final = _kueue_kind(
-    "LocalQueue", "localqueues", fields(spec=fields("stopPolicy", "clusterQueue")), namespaced=True
+    "LocalQueue",
+    "localqueues",
+    fields(spec=fields("stopPolicy", "clusterQueue")),
+    Traits(shares_out=True, immutable=("spec.clusterQueue",)),
+    namespaced=True,
 )
 
 COHORT: Final = _kueue_kind(
@@ -111,6 +127,7 @@ COHORT: Final = _kueue_kind(
         spec={**_QUOTAS, "parentName": FieldContent.NAME},
         status=fields(effectiveQuotas=fields(), fairSharing=fields()),
     ),
+    SHARES_OUT,
 )
 
 RESOURCE_FLAVOR: Final = _kueue_kind(
@@ -125,6 +142,7 @@ RESOURCE_FLAVOR: Final = _kueue_kind(
             tolerations=fields("operator effect", "key value"),
         )
     ),
+    SHARES_OUT,
 )
 
 WORKLOAD_PRIORITY_CLASS: Final = _kueue_kind(

@@ -3,10 +3,18 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.traits import SHARES_OUT
 from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 NODE_POOL: Final = ReadKind(
-    Kind(name="NodePool", group="karpenter.sh", versions=("v1",), plural="nodepools", namespaced=False),
+    Kind(
+        name="NodePool",
+        group="karpenter.sh",
+        versions=("v1",),
+        plural="nodepools",
+        namespaced=False,
+        traits=SHARES_OUT,
+    ),
     fields(
         spec=fields(
             "replicas",

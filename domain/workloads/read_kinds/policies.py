@@ -3,10 +3,17 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.traits import Traits
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 RESOURCE_QUOTA: Final = ReadKind(
-    Kind(name="ResourceQuota", versions=("v1",), plural="resourcequotas", short=("quota",)),
+    Kind(
+        name="ResourceQuota",
+        versions=("v1",),
+        plural="resourcequotas",
+        short=("quota",),
+        traits=Traits(only_restricts=True, shares_out=True, immutable=("spec.scopes",)),
+    ),
     fields(
         spec=fields(
             "scopes",
@@ -47,7 +54,14 @@ def _declare_webhook_kind(name: str) -> ReadKind:
     """Declare a webhook configuration kind. Only names are stored: no URL and no CA bundle."""
     group, plural = "admissionregistration.k8s.io", f"{name.lower()}s"
     return ReadKind(
-        Kind(name=name, group=group, versions=("v1",), plural=plural, namespaced=False),
+        Kind(
+            name=name,
+            group=group,
+            versions=("v1",),
+            plural=plural,
+            namespaced=False,
+            traits=Traits(is_evaluated=False),
+        ),
         fields(
             webhooks=fields(
                 "failurePolicy", "name", clientConfig=fields(service=fields("", "namespace name"))

@@ -87,8 +87,9 @@ def _parts(case: Case, stop: _Stop, since: int | None = None) -> Iterator[_Part]
     known = case.cached_for_all_jobs(lambda _: dict[Hashable, _Part](), (_Part, case.now, since))
     has_read_all = (_read_services, True) in known
     namespace = "" if has_read_all else case.ref.namespace
+    with_storage = not namespace or (None, True) in known or _may_use_volumes(case)
     readers: dict[Hashable, Callable[[RecentVersions], LoggedChanges]] = {
-        None: partial(read_changes, namespace=None),
+        (None, with_storage): partial(read_changes, namespace=None, with_storage=with_storage),
         namespace: partial(read_changes, namespace=namespace),
         (_read_services, not namespace): partial(_read_services, case, of_all=not namespace),
     }
@@ -96,6 +97,12 @@ def _parts(case: Case, stop: _Stop, since: int | None = None) -> Iterator[_Part]
         if name not in known:
             known[name] = _Part(read(RecentVersions(case.cluster.log, case.state, case.now, stop, since)))
         yield known[name]
+
+
+def _may_use_volumes(case: Case) -> bool:
+    """Whether a Pod of the job has volumes, or its Pods are still to come."""
+    pods = case.job.pods
+    return not pods or any(pod.spec.volumes is not None for pod in pods)
 
 
 def _read_services(case: Case, week: RecentVersions, *, of_all: bool) -> LoggedChanges:

@@ -12,6 +12,8 @@ from ganger.domain.describing.recoveries import without_dips
 from ganger.domain.findings.changes import Action, Blame, Change
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.domain.workloads.kind_traits import traits_of
+from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.why.blame.harmless_changes import has_started_despite
 from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
@@ -64,10 +66,10 @@ def blame_of(
 
 
 def _may_concern(case: Case, change: Change) -> bool:
-    """Whether a change is of the cluster, of the job's namespace, or of another service."""
+    """Whether a change can be tested, and is of the cluster, the job's namespace, or another service."""
     if change.action is Action.GREW:
         return {pod.key for pod in case.job.pods}.isdisjoint(change.pods)
-    return change.ref.namespace in ("", case.ref.namespace)
+    return traits_of(change.kind).is_evaluated and namespace_concerned_by(change) in ("", case.ref.namespace)
 
 
 class _Outcome(NamedTuple):
