@@ -62,9 +62,25 @@ NODE = Kind(
     plural="nodes",
     short=("no",),
     namespaced=False,
-    traits=Traits(compared_status=("allocatable", "capacity", "conditions")),
+    traits=Traits(
+        compared_status=("allocatable", "capacity", "conditions"),
+        tested=(
+            "metadata.labels",
+            "spec",
+            "status.allocatable",
+            "status.capacity",
+            "status.conditions.Ready",
+        ),
+    ),
 )
-NAMESPACE = Kind(name="Namespace", versions=("v1",), plural="namespaces", short=("ns",), namespaced=False)
+NAMESPACE = Kind(
+    name="Namespace",
+    versions=("v1",),
+    plural="namespaces",
+    short=("ns",),
+    namespaced=False,
+    traits=Traits(tested=("metadata.labels",)),
+)
 POD = Kind(name="Pod", versions=("v1",), plural="pods", short=("po",), traits=OF_JOB)
 POD_GROUP = Kind(
     name="PodGroup",
@@ -73,7 +89,7 @@ POD_GROUP = Kind(
     plural="podgroups",
     short=("pg",),
     converted=("v1alpha2", "v1"),
-    traits=Traits(belongs_to_job=True, shares_out=True),
+    traits=Traits(belongs_to_job=True, shares_out=True, tested=("spec.schedulingPolicy",)),
 )
 COMPOSITE_POD_GROUP = Kind(
     name="CompositePodGroup",
@@ -81,7 +97,7 @@ COMPOSITE_POD_GROUP = Kind(
     versions=("v1alpha3", "v1beta1"),
     plural="compositepodgroups",
     short=("cpg",),
-    traits=Traits(belongs_to_job=True, shares_out=True),
+    traits=Traits(belongs_to_job=True, shares_out=True, tested=("spec.schedulingPolicy",)),
 )
 WORKLOAD = Kind(
     name="Workload",
@@ -99,7 +115,9 @@ PRIORITY_CLASS = Kind(
     plural="priorityclasses",
     short=("pc",),
     namespaced=False,
-    traits=Traits(immutable=("value", "preemptionPolicy")),
+    traits=Traits(
+        immutable=("value", "preemptionPolicy"), tested=("globalDefault", "preemptionPolicy", "value")
+    ),
 )
 POD_DISRUPTION_BUDGET = Kind(
     name="PodDisruptionBudget",
@@ -115,14 +133,18 @@ PERSISTENT_VOLUME = Kind(
     plural="persistentvolumes",
     short=("pv",),
     namespaced=False,
-    traits=Traits(has_data=True, immutable=("spec.csi", "spec.nodeAffinity", "spec.volumeMode")),
+    traits=Traits(
+        has_data=True,
+        immutable=("spec.csi", "spec.nodeAffinity", "spec.volumeMode"),
+        tested=("metadata.labels", "spec.accessModes", "spec.capacity", "spec.claimRef", "spec.nodeAffinity"),
+    ),
 )
 PERSISTENT_VOLUME_CLAIM = Kind(
     name="PersistentVolumeClaim",
     versions=("v1",),
     plural="persistentvolumeclaims",
     short=("pvc",),
-    traits=Traits(is_claim=True, has_data=True, immutable=("spec",)),
+    traits=Traits(is_claim=True, has_data=True, immutable=("spec",), tested=("spec",)),
 )
 STORAGE_CLASS = Kind(
     name="StorageClass",
@@ -131,7 +153,10 @@ STORAGE_CLASS = Kind(
     plural="storageclasses",
     short=("sc",),
     namespaced=False,
-    traits=Traits(immutable=("provisioner", "reclaimPolicy", "volumeBindingMode")),
+    traits=Traits(
+        immutable=("provisioner", "reclaimPolicy", "volumeBindingMode"),
+        tested=("allowedTopologies", "metadata.annotations", "volumeBindingMode"),
+    ),
 )
 CSI_NODE = Kind(
     name="CSINode",
@@ -139,7 +164,7 @@ CSI_NODE = Kind(
     versions=("v1",),
     plural="csinodes",
     namespaced=False,
-    traits=Traits(is_reported=True, is_part_of_node=True),
+    traits=Traits(is_reported=True, is_part_of_node=True, tested=("spec.drivers",)),
 )
 CSI_DRIVER = Kind(
     name="CSIDriver",
@@ -147,14 +172,21 @@ CSI_DRIVER = Kind(
     versions=("v1",),
     plural="csidrivers",
     namespaced=False,
-    traits=Traits(immutable=("spec.attachRequired", "spec.volumeLifecycleModes")),
+    traits=Traits(
+        immutable=("spec.attachRequired", "spec.volumeLifecycleModes"),
+        tested=("spec.preventPodSchedulingIfMissing", "spec.storageCapacity"),
+    ),
 )
 CSI_STORAGE_CAPACITY = Kind(
     name="CSIStorageCapacity",
     group=STORAGE,
     versions=("v1",),
     plural="csistoragecapacities",
-    traits=Traits(is_reported=True, gauges=("capacity", "maximumVolumeSize")),
+    traits=Traits(
+        is_reported=True,
+        gauges=("capacity", "maximumVolumeSize"),
+        tested=("nodeTopology", "storageClassName"),
+    ),
 )
 VOLUME_ATTACHMENT = Kind(
     name="VolumeAttachment",
@@ -165,7 +197,12 @@ VOLUME_ATTACHMENT = Kind(
     traits=OF_JOB,
 )
 DEVICE_CLASS = Kind(
-    name="DeviceClass", group=RESOURCE, versions=("v1",), plural="deviceclasses", namespaced=False
+    name="DeviceClass",
+    group=RESOURCE,
+    versions=("v1",),
+    plural="deviceclasses",
+    namespaced=False,
+    traits=Traits(tested=("spec",)),
 )
 RESOURCE_SLICE = Kind(
     name="ResourceSlice",
@@ -173,21 +210,21 @@ RESOURCE_SLICE = Kind(
     versions=("v1",),
     plural="resourceslices",
     namespaced=False,
-    traits=Traits(is_reported=True),
+    traits=Traits(is_reported=True, tested=("spec",)),
 )
 RESOURCE_CLAIM = Kind(
     name="ResourceClaim",
     group=RESOURCE,
     versions=("v1",),
     plural="resourceclaims",
-    traits=Traits(is_claim=True, immutable=("spec",)),
+    traits=Traits(is_claim=True, immutable=("spec",), tested=("spec",)),
 )
 RESOURCE_CLAIM_TEMPLATE = Kind(
     name="ResourceClaimTemplate",
     group=RESOURCE,
     versions=("v1",),
     plural="resourceclaimtemplates",
-    traits=Traits(immutable=("spec",)),
+    traits=Traits(immutable=("spec",), tested=("spec",)),
 )
 DEVICE_TAINT_RULE = Kind(
     name="DeviceTaintRule",
@@ -195,7 +232,7 @@ DEVICE_TAINT_RULE = Kind(
     versions=("v1",),
     plural="devicetaintrules",
     namespaced=False,
-    traits=Traits(only_restricts=True),
+    traits=Traits(only_restricts=True, tested=("spec",)),
 )
 
 VOLUME_KINDS = (

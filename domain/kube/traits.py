@@ -14,6 +14,8 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     """An object is a request, as a job is. Its creation is no change. With an owner, it is a job's."""
     is_evaluated: bool = True
     """False if ganger cannot tell what an object does to a job, so that no trial can test its changes."""
+    tested: tuple[str, ...] = ()
+    """The fields whose effect a trial shows. Without any, no creation or deletion counts as tested."""
     only_restricts: bool = False
     """The deletion of an object stops no job."""
     shares_out: bool = False
@@ -36,4 +38,3 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
 
 DEFAULT_TRAITS: Final = Traits()
 OF_JOB: Final = Traits(belongs_to_job=True)
-SHARES_OUT: Final = Traits(shares_out=True)

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.traits import OF_JOB, SHARES_OUT, Traits
+from ganger.domain.kube.traits import OF_JOB, Traits
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 _VOLCANO: Final = "scheduling.volcano.sh"
@@ -18,7 +18,11 @@ VOLCANO_QUEUE: Final = ReadKind(
         versions=("v1beta1",),
         plural="queues",
         namespaced=False,
-        traits=Traits(shares_out=True, compared_status=("state",)),
+        traits=Traits(
+            shares_out=True,
+            compared_status=("state",),
+            tested=("spec.capability", "spec.parent", "status.state"),
+        ),
     ),
     fields(
         spec=fields(
@@ -53,6 +57,7 @@ HYPER_NODE: Final = ReadKind(
         versions=("v1alpha1",),
         plural="hypernodes",
         namespaced=False,
+        traits=Traits(tested=("spec",)),
     ),
     fields(
         spec=fields(
@@ -71,7 +76,14 @@ HYPER_NODE: Final = ReadKind(
 )
 
 KAI_QUEUE: Final = ReadKind(
-    Kind(name="Queue", group=_KAI, versions=("v2",), plural="queues", namespaced=False, traits=SHARES_OUT),
+    Kind(
+        name="Queue",
+        group=_KAI,
+        versions=("v2",),
+        plural="queues",
+        namespaced=False,
+        traits=Traits(shares_out=True, tested=("spec.parentQueue", "spec.resources")),
+    ),
     fields(
         spec=fields(
             "priority preemptMinRuntime reclaimMinRuntime",
@@ -97,7 +109,12 @@ KAI_POD_GROUP: Final = ReadKind(
 
 KAI_TOPOLOGY: Final = ReadKind(
     Kind(
-        name="Topology", group="kai.scheduler", versions=("v1alpha1",), plural="topologies", namespaced=False
+        name="Topology",
+        group="kai.scheduler",
+        versions=("v1alpha1",),
+        plural="topologies",
+        namespaced=False,
+        traits=Traits(tested=("spec",)),
     ),
     fields(spec=fields(levels=fields(names="nodeLabel alias"))),
 )

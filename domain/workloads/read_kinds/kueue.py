@@ -8,7 +8,7 @@ The same is true of `status.effectiveQuotas`, which shows that the quotas of the
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.traits import DEFAULT_TRAITS, OF_JOB, SHARES_OUT, Traits
+from ganger.domain.kube.traits import DEFAULT_TRAITS, OF_JOB, Traits
 from ganger.domain.workloads.trimming.declaration import (
     CONDITIONS,
     REPLACED_SLICE,
@@ -109,14 +109,27 @@ CLUSTER_QUEUE: Final = _kueue_kind(
         },
         status=fields(conditions=CONDITIONS, effectiveQuotas=fields(), fairSharing=fields()),
     ),
-    SHARES_OUT,
+    Traits(
+        shares_out=True,
+        tested=(
+            "spec.cohort",
+            "spec.cohortName",
+            "spec.fairSharing",
+            "spec.flavorFungibility",
+            "spec.namespaceSelector",
+            "spec.preemption",
+            "spec.queueingStrategy",
+            "spec.resourceGroups",
+            "spec.stopPolicy",
+        ),
+    ),
 )
 
 LOCAL_QUEUE: Final = _kueue_kind(
     "LocalQueue",
     "localqueues",
     fields(spec=fields("stopPolicy", "clusterQueue")),
-    Traits(shares_out=True, immutable=("spec.clusterQueue",)),
+    Traits(shares_out=True, immutable=("spec.clusterQueue",), tested=("spec",)),
     namespaced=True,
 )
 
@@ -127,7 +140,7 @@ COHORT: Final = _kueue_kind(
         spec={**_QUOTAS, "parentName": FieldContent.NAME},
         status=fields(effectiveQuotas=fields(), fairSharing=fields()),
     ),
-    SHARES_OUT,
+    Traits(shares_out=True, tested=("spec",)),
 )
 
 RESOURCE_FLAVOR: Final = _kueue_kind(
@@ -142,11 +155,11 @@ RESOURCE_FLAVOR: Final = _kueue_kind(
             tolerations=fields("operator effect", "key value"),
         )
     ),
-    SHARES_OUT,
+    Traits(shares_out=True, tested=("spec",)),
 )
 
 WORKLOAD_PRIORITY_CLASS: Final = _kueue_kind(
-    "WorkloadPriorityClass", "workloadpriorityclasses", fields("value")
+    "WorkloadPriorityClass", "workloadpriorityclasses", fields("value"), Traits(tested=("value",))
 )
 
 ADMISSION_CHECK: Final = _kueue_kind(
@@ -155,7 +168,9 @@ ADMISSION_CHECK: Final = _kueue_kind(
     fields(spec=fields("", "controllerName"), status=fields(conditions=CONDITIONS)),
 )
 
-TOPOLOGY: Final = _kueue_kind("Topology", "topologies", fields(spec=fields(levels=fields("", "nodeLabel"))))
+TOPOLOGY: Final = _kueue_kind(
+    "Topology", "topologies", fields(spec=fields(levels=fields("", "nodeLabel"))), Traits(tested=("spec",))
+)
 
 KUEUE_KINDS: Final = (
     RESOURCE_FLAVOR,

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.traits import SHARES_OUT
+from ganger.domain.kube.traits import Traits
 from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 NODE_POOL: Final = ReadKind(
@@ -13,7 +13,10 @@ NODE_POOL: Final = ReadKind(
         versions=("v1",),
         plural="nodepools",
         namespaced=False,
-        traits=SHARES_OUT,
+        traits=Traits(
+            shares_out=True,
+            tested=("spec.limits", "spec.template.spec.requirements", "spec.template.spec.taints"),
+        ),
     ),
     fields(
         spec=fields(

@@ -12,7 +12,7 @@ RESOURCE_QUOTA: Final = ReadKind(
         versions=("v1",),
         plural="resourcequotas",
         short=("quota",),
-        traits=Traits(only_restricts=True, shares_out=True, immutable=("spec.scopes",)),
+        traits=Traits(only_restricts=True, shares_out=True, immutable=("spec.scopes",), tested=("spec",)),
     ),
     fields(
         spec=fields(
@@ -29,17 +29,35 @@ _BOUNDS: Final = dict.fromkeys(
 )
 
 LIMIT_RANGE: Final = ReadKind(
-    Kind(name="LimitRange", versions=("v1",), plural="limitranges", short=("limits",)),
+    Kind(
+        name="LimitRange",
+        versions=("v1",),
+        plural="limitranges",
+        short=("limits",),
+        traits=Traits(tested=("spec",)),
+    ),
     fields(spec=fields(limits={"type": FieldContent.PLAIN, **_BOUNDS})),
 )
 
 SERVICE_ACCOUNT: Final = ReadKind(
-    Kind(name="ServiceAccount", versions=("v1",), plural="serviceaccounts", short=("sa",)), fields()
+    Kind(
+        name="ServiceAccount",
+        versions=("v1",),
+        plural="serviceaccounts",
+        short=("sa",),
+        traits=Traits(tested=("metadata.name",)),
+    ),
+    fields(),
 )
 
 RUNTIME_CLASS: Final = ReadKind(
     Kind(
-        name="RuntimeClass", group="node.k8s.io", versions=("v1",), plural="runtimeclasses", namespaced=False
+        name="RuntimeClass",
+        group="node.k8s.io",
+        versions=("v1",),
+        plural="runtimeclasses",
+        namespaced=False,
+        traits=Traits(tested=("overhead", "scheduling")),
     ),
     fields(
         overhead=fields(podFixed=FieldContent.AMOUNTS),
