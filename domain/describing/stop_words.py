@@ -16,6 +16,7 @@ from ganger.domain.findings.stops import (
     StopCause,
     StopDetail,
     StopSign,
+    is_deletion,
 )
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -37,6 +38,7 @@ _STOPPED_BY: Final = {
     StopCause.NODE_LOST: "by a lost node",
     StopCause.PROBE_FAILED: "by a failed probe",
     StopCause.CONTAINER_FAILED: "by a failed container",
+    StopCause.DELETED: "by the deletion of a Pod",
 }
 """The causes that have no verb of their own."""
 _DETAILS: Final[dict[str, str]] = {
@@ -86,7 +88,7 @@ def describe_last_eviction(stops: JobStops, *, names_pods: bool) -> Phrase:
 
 
 def _is_eviction(stop: Stop) -> bool:
-    return stop.cause not in OWN_FAILURES and stop.detail != StopDetail.REBOOT
+    return not (stop.cause in OWN_FAILURES or stop.detail == StopDetail.REBOOT or is_deletion(stop))
 
 
 def describe_kai_eviction(stop: Stop) -> Phrase:
@@ -122,6 +124,10 @@ def _describe_cause(stop: Stop) -> Phrase:
             words = f"exceeded {describe_detail(stop)}"
         case StopCause.EVICTED_BY_KUBELET:
             words = f"was evicted by the kubelet of {node}{detail}"
+        case StopCause.DELETED:
+            words = "was stopped by the deletion of a Pod"
+        case StopCause.DRAINED if stop.detail == StopDetail.DELETION:
+            words = f"was stopped by the deletion of a Pod on cordoned {node}"
         case StopCause.DRAINED:
             words = f"was evicted by a drain of {node}"
         case StopCause.SCALED_DOWN:

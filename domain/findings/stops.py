@@ -21,7 +21,7 @@ class StopCause(enum.StrEnum):
     """A queue took the job's quota back for no other job, as after a timeout."""
     EVICTED_BY_KUBELET = "evictedByKubelet"
     DRAINED = "drained"
-    """A Pod was evicted from a cordoned node."""
+    """A Pod was evicted or deleted from a cordoned node."""
     SCALED_DOWN = "scaledDown"
     """An autoscaler evicted a Pod to remove its node."""
     EVICTED = "evicted"
@@ -30,6 +30,8 @@ class StopCause(enum.StrEnum):
     PROBE_FAILED = "probeFailed"
     CONTAINER_FAILED = "containerFailed"
     RESTARTED_BY_OPERATOR = "restartedByOperator"
+    DELETED = "deleted"
+    """A Pod that the job needed was deleted, and nothing shows why."""
 
 
 PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.PREEMPTED_BY_SCHEDULER)
@@ -44,6 +46,8 @@ class StopDetail(enum.StrEnum):
     TAINT = "taint"
     """An eviction for a NoExecute taint. Only the node shows which taint it was."""
     DEVICE_TAINT = "deviceTaint"
+    DELETION = "deletion"
+    """A Pod was deleted without an eviction, as by `kubectl drain --disable-eviction`."""
     RELEASED = "released"
     """A scheduler ended a gang that stayed below its minimum."""
     RECLAIM = "reclaim"
@@ -138,6 +142,11 @@ class Stop(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     position: int = 0
     """The position of the log's first event that shows the stop."""
     said: Quoted | None = None
+
+
+def is_deletion(stop: Stop | StopSign) -> bool:
+    """Whether a Pod was deleted without an eviction."""
+    return stop.cause is StopCause.DELETED or stop.detail == StopDetail.DELETION
 
 
 class JobStops(msgspec.Struct, frozen=True, kw_only=True):

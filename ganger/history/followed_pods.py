@@ -165,6 +165,8 @@ def _node_events(log: EventLog, lives: Iterable[PodLife], until: int) -> Iterato
         for sign in life.signs:
             if sign.cause in (StopCause.EVICTED, StopCause.NODE_LOST):
                 questions.add((sign.position, life.node))
+        if life.deletion_position:
+            questions.add((life.deletion_position, life.node))
         if life.was_silent and life.signs:
             last = until if life.ended is None else min(position_at(life.ended), until)
             later = log.history(f"Node/{life.node}", after=life.signs[0].position, until=last)

@@ -144,7 +144,7 @@ class _StopReader:
 
     def read(self) -> JobStops:
         self._read_events_with_possible_signs()
-        if not (any(map(_has_sign, self._stored.values())) or self._may_miss_deleted_pods()):
+        if not (any(map(_has_sign, self._stored.values())) or self._has_deleted_pods()):
             return JobStops(is_complete=self._is_complete(self._known_creation_time()))
         _, stops = self._merge()
         return stops
@@ -166,10 +166,9 @@ class _StopReader:
             # Only an earlier Pod with the name of a calm Pod can have signs.
             self._read_events(calm, until=max((pod.manifest for pod in calm.values()), default=0))
 
-    def _may_miss_deleted_pods(self) -> bool:
-        running = sum(pod.phase == "Running" for pod in self._job.bound)
-        if running >= (self._job.needed or 1):
-            return False
+    def _has_deleted_pods(self) -> bool:
+        if not self._is_dump and any(pod.deletion for pod in self._job.pods):
+            return True
         return any(each.type == ev.PodDeleted.__name__ for each in self._stored.values())
 
     def _is_calm(self, pod: Pod) -> bool:
@@ -254,6 +253,7 @@ class _StopReader:
         merged = merge_signs(
             lives,
             job_signs,
+            demands=job.demands,
             is_complete=self._is_complete(created),
             has_one_pod=has_one_pod(self._job),
             over=job.over,

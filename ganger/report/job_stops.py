@@ -7,11 +7,12 @@ from itertools import accumulate
 from msgspec.structs import replace
 
 from ganger.domain.describing.stop_words import count_by_cause
-from ganger.domain.findings.stops import SLOW_END_US, JobStops, StopDetail
+from ganger.domain.findings.stops import SLOW_END_US, JobStops, Stop, StopDetail
 from ganger.domain.job_life import JobState
 from ganger.domain.kube.times import LATEST
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.domain.workloads.lives.runs import Activity, Period
+from ganger.domain.workloads.stops.deletions import was_deleted_early
 from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.report.pod_gpus import TrackedPod
 from ganger.report.rows import DatedStop, JobRow
@@ -23,9 +24,11 @@ def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | 
 
     `is_complete` says that the log has all Pods that the job had in that time.
     """
-    if not _has_signs(job):
+    if not _may_have_stops(job):
         return row
     merged = _merge(job, is_complete=is_complete)
+    if not (merged.stops or _has_signs(job)):
+        return row
     if after is not None:
         later = tuple(stop for stop in merged.stops if stop.at > after)
         merged = replace(merged, stops=later, undated=())
@@ -51,6 +54,11 @@ def _stage_after_stops(counted: JobState, present: Period) -> JobState:
     return JobState.SCHEDULING if present.is_wait and counted is JobState.RUNNING else counted
 
 
+def _may_have_stops(job: TrackedJob) -> bool:
+    over = job.over
+    return _has_signs(job) or any(was_deleted_early(pod.life, over) for pod in job.all_pods)
+
+
 def _has_signs(job: TrackedJob) -> bool:
     return bool(job.signs or job.unseen_pods) or any(pod.life.signs for pod in job.all_pods)
 
@@ -58,7 +66,12 @@ def _has_signs(job: TrackedJob) -> bool:
 def _merge(job: TrackedJob, *, is_complete: bool) -> JobStops:
     lives = job.unseen_pods | {pod.life.uid: pod.life for pod in job.all_pods}
     return merge_signs(
-        lives.values(), job.signs, is_complete=is_complete, has_one_pod=job.has_one_pod, over=job.over
+        lives.values(),
+        job.signs,
+        demands=job.demands,
+        is_complete=is_complete,
+        has_one_pod=job.has_one_pod,
+        over=job.over,
     )
 
 
@@ -92,8 +105,11 @@ def deleted_pods_to_keep(job: TrackedJob, now: int) -> list[TrackedPod]:
     """Return the deleted Pods near a sign or a wait after a stop. Without the rest, a service stays small."""
     signs = (*job.signs, *(sign for pod in job.all_pods for sign in pod.life.signs))
     spans = [(now, now), *((sign.at, sign.at) for sign in signs)]
-    if signs:
-        spans += job.whole_life(_merge(job, is_complete=True).stops).waits_after_stops()
+    stops = _merge(job, is_complete=True).stops if _may_have_stops(job) else ()
+    if stops:
+        spans += ((stop.at, stop.at) for stop in stops)
+        spans += job.whole_life(stops).waits_after_stops()
+    _settle_harmless_deletions(job, stops, now)
     spans.sort()
     ends = list(accumulate((end for _, end in spans), max))
 
@@ -105,3 +121,11 @@ def deleted_pods_to_keep(job: TrackedJob, now: int) -> list[TrackedPod]:
         return nearest < len(spans) and spans[nearest][0] <= (life.ended or now) + SLOW_END_US
 
     return list(filter(is_needed, job.deleted_pods))
+
+
+def _settle_harmless_deletions(job: TrackedJob, stops: Iterable[Stop], now: int) -> None:
+    """Keep old deletions from looking like stops once the Pods that ran beside them are forgotten."""
+    stopped = {uid for stop in stops for uid in stop.uids}
+    for life in (pod.life for pod in job.all_pods):
+        if life.uid not in stopped and (life.ended or now) < now - SLOW_END_US:
+            life.deletion_position = 0

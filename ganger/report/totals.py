@@ -28,12 +28,18 @@ JOB_COLUMNS: Final = (
 )
 _MORE_COLUMNS: Final = {"job": JOB_COLUMNS, "model": ("allocatable_gpu_hours",)}
 CAUSE_COLUMNS: Final = {f"stops_{cause.name.lower()}": cause for cause in StopCause}
-_STOP_COLUMNS: Final = ("stops", "wait_after_stops_hours", *CAUSE_COLUMNS)
-"""They follow the columns of a grouping, which scripts may read by their position."""
+_STOP_COLUMNS: Final = (
+    "stops",
+    "wait_after_stops_hours",
+    *(each for each in CAUSE_COLUMNS if each != "stops_deleted"),
+    "at_least",
+    "stops_deleted",
+)
+"""They follow the columns of a grouping. Scripts may read columns by position, so the newest is last."""
 
 
 def report_columns(by: GroupBy) -> tuple[str, ...]:
-    return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()), *_STOP_COLUMNS, "at_least")
+    return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()), *_STOP_COLUMNS)
 
 
 def grouping_label_key(by: GroupBy) -> str | None:
@@ -210,9 +216,10 @@ def _flat_row(group: ReportGroup) -> dict[str, str | float | None]:
     values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
     more = {name: getattr(group, name) for names in _MORE_COLUMNS.values() for name in names}
     row = dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}
-    by_cause = (group.stops_by_cause.get(cause, 0) for cause in CAUSE_COLUMNS.values())
-    stops = group.stops, group.wait_after_stops_hours, *by_cause
-    return row | dict(zip(_STOP_COLUMNS, stops, strict=True)) | {"at_least": group.at_least}
+    for name in _STOP_COLUMNS:
+        cause = CAUSE_COLUMNS.get(name)
+        row[name] = getattr(group, name) if cause is None else group.stops_by_cause.get(cause, 0)
+    return row
 
 
 # How `report` and `plan` sum up waits, and group jobs by size.

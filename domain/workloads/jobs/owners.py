@@ -13,6 +13,7 @@ from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.workloads.jobs.registry import READERS
 
 TEMPLATE_HASH: Final = "pod-template-hash"
+REVISION_HASH: Final = "controller-revision-hash"
 VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 
 _KIND_WORD_OF_READER: Final = {

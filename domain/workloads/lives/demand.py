@@ -26,7 +26,7 @@ PARSE_ERRORS: Final = (ValueError, msgspec.DecodeError, CorruptLog)
 """The errors that reading an object raises if it does not match its kind."""
 
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
-_RELEVANT_STATUS: Final = re.compile(rb'"type":"(?!Suspended)|"ready":|"failedIndexes":')
+_RELEVANT_STATUS: Final = re.compile(rb'"type":"(?!Suspended)|"ready":|"failedIndexes":|"deletionTimestamp":')
 
 
 class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -34,6 +34,7 @@ class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     `needs` is how many of the `wanted` Pods are enough to run. `is_held`: it is suspended or not admitted.
     `is_paused`: a user has done that, not a queue. `has_controller`: the job's own object was read.
+    `is_called_off`, `has_failed` and `edited` are those of its parts.
     """
 
     since: int = 0
@@ -44,6 +45,13 @@ class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_scaled_to_zero: bool = False
     has_controller: bool = False
     is_service: bool = False
+    is_called_off: bool = False
+    has_failed: bool = False
+    edited: int = 0
+
+    @property
+    def wants_pods_gone(self) -> bool:
+        return self.is_held or self.is_paused or self.is_scaled_to_zero or self.is_called_off
 
     @property
     def needs_all(self) -> bool:
@@ -60,7 +68,8 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     `pods`: how many it wants. `needs`: the Pods needed to start. `holds`: it is suspended or not admitted.
     `admitted`: when that last ended, 0 if never. `is_top`: it is the job's own object. `is_standing`: it is a
     service older than the log or scaled to zero, so its creation begins no wait. `ran`: a time by which it
-    had started.
+    had started. `is_called_off`: its deletion, its deadline or a command ends it. `edited`: when the spec of
+    a service last changed in more than its size, 0 if never.
     """
 
     created: int
@@ -79,6 +88,10 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     local_queue: str = ""
     preemptions: int = 0
     digest: int = 0
+    is_called_off: bool = False
+    has_failed: bool = False
+    edited: int = 0
+    generation: int = 0
 
     def set_gated(self, is_gated: bool, seen: SeenTime, reported_at: int | None = None) -> None:
         """Record whether this object blocks its job's admission, and the time when it stops doing so."""
@@ -116,15 +129,31 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
             seen,
             status.condition_transition_time("Suspended", "False"),
         )
+        self.has_failed = facts.failed is not None
+        is_deleted = self.is_top and "deletionTimestamp" in manifest["metadata"]
+        self.is_called_off = is_deleted or _was_ended_on_purpose(facts)
         if end is not None:
             if self.pods:
                 return None
             facts = reader.parse_job({**manifest, "status": {}})  # what it wanted
-        self.pods = sum(role.number for role in facts.roles)
+        pods = sum(role.number for role in facts.roles)
+        if reader.rolls_out:
+            self._note_edit(manifest, seen, was_scaled=pods != self.pods)
+        self.pods = pods
         self.needs = facts.minimum or 0
         self.is_service = reader.is_service
         self.is_standing |= bool(facts.zero)
         return facts
+
+    def _note_edit(self, manifest: Mapping[str, Any], seen: SeenTime, *, was_scaled: bool) -> None:
+        """Note an edit that may begin a rollout. Only the generation shows a field that the log lacks."""
+        digest = crc32(msgspec.json.encode({**(manifest.get("spec") or {}), "replicas": 0}, order="sorted"))
+        generation = msgspec.convert(manifest["metadata"].get("generation") or 0, int)
+        has_hidden_edit = generation > self.generation and not was_scaled
+        if self.digest and (digest != self.digest or has_hidden_edit):
+            self.edited = seen.at
+        self.digest = digest
+        self.generation = generation
 
     def update_from_verdict(self, verdict: VerdictObserved, seen: SeenTime) -> None:
         if verdict.condition == ADMITTED:
@@ -161,16 +190,25 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
         return [seen.log_or_object_time(evicted or admitted)] * news
 
 
+def _was_ended_on_purpose(facts: JobFacts) -> bool:
+    """Whether a job has failed by its deadline, or was aborted so that it can be resumed."""
+    if facts.failed is None:
+        return False
+    return bool(facts.resume) or "deadline" in f"{facts.failed.reason} {facts.failed.message}".lower()
+
+
 def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
     """Sum up what the parts of a job want. The top object overrides those that it owns."""
     top = None
-    wanted = needs = 0
+    wanted = needs = edited = 0
     minimums = []
-    is_queued = is_suspended = is_inactive = has_queue = False
+    is_queued = is_suspended = is_inactive = has_queue = is_called_off = False
     for part in parts:
         if part.is_top and not part.is_group:
             top = part
         has_queue |= bool(part.local_queue)
+        is_called_off |= part.is_called_off
+        edited = max(edited, part.edited)
         if part.ended is not None:
             continue
         if part.is_group:
@@ -196,6 +234,9 @@ def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
         is_scaled_to_zero=top is not None and top.is_standing and not top.pods,
         has_controller=top is not None,
         is_service=top is not None and top.is_service,
+        is_called_off=is_called_off,
+        has_failed=top is not None and top.has_failed,
+        edited=edited,
     )
 
 

@@ -17,6 +17,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod
 from ganger.domain.state.stored_manifests import ObservedStatus, parse_time_or, read_status
+from ganger.domain.workloads.jobs.owners import REVISION_HASH, TEMPLATE_HASH
 from ganger.domain.workloads.lives.node_trouble import (
     NO_TROUBLE,
     NodeTrouble,
@@ -45,6 +46,8 @@ class _Named(_Fields, frozen=True):
 
 class _Labels(_Fields, frozen=True):
     index: str = msgspec.field(default="", name=COMPLETION_INDEX)
+    template_hash: str = msgspec.field(default="", name=TEMPLATE_HASH)
+    revision_hash: str = msgspec.field(default="", name=REVISION_HASH)
 
 
 class _Metadata(_Fields, frozen=True):
@@ -113,12 +116,8 @@ class PodFollower:
         if life is None:
             return None
         node = self.nodes.get(life.node, NO_TROUBLE)
-        if life.eviction_seen is None and (
-            sign.cause is StopCause.EVICTED or sign.detail == StopDetail.TAINT
-        ):
-            life.eviction_seen = self.seen.at
-            self._evicted[life.uid] = life
-            _explain_eviction(life, node)
+        if sign.cause is StopCause.EVICTED or sign.detail == StopDetail.TAINT:
+            self._note_eviction(life, node)
         if sign.cause is StopCause.NODE_LOST and sign.is_no_stop:
             life.was_silent = True
             self._silent[life.uid] = life
@@ -128,6 +127,21 @@ class PodFollower:
         life.add_sign(sign)
         return life
 
+    def _note_eviction(self, life: PodLife, node: NodeTrouble) -> None:
+        if life.eviction_seen is None:
+            life.eviction_seen = self.seen.at
+            self._evicted[life.uid] = life
+            _explain_eviction(life, node)
+
+    def _note_deletion(self, life: PodLife) -> None:
+        """Note what the node shows of a deletion that has just begun, unless the Pod itself shows a cause."""
+        if life.started is None or life.is_daemon or life.disrupted is not None:
+            return
+        node = self.nodes.get(life.node, NO_TROUBLE)
+        life.deletion_position = self._position
+        life.node_lost = life.node_lost or node.lost
+        self._note_eviction(life, node)
+
     def add_stored_pod(self, pod: Pod, at: int) -> PodLife:
         """Begin or complete a life from the State of the time `at`, where the Pod's events are missing."""
         self.move_to(at)
@@ -135,7 +149,9 @@ class PodFollower:
         if life is None:
             life = PodLife(key=pod.key, uid=pod.uid, group=pod.group, position=pod.arrival)
             life.created = SeenTime(pod.queued_us, self.seen.slack).log_or_object_time(pod.created_us)
-            life.index = dict(pod.labels).get(COMPLETION_INDEX, "")
+            labels = dict(pod.labels)
+            life.index = labels.get(COMPLETION_INDEX, "")
+            life.revision = labels.get(TEMPLATE_HASH) or labels.get(REVISION_HASH, "")
             self.adopt(life, exists=True)
         _set_gates(life, pod.spec.gates, life.created)
         if (said := pod.disruption) is not None and said.status == "True":
@@ -182,6 +198,7 @@ class PodFollower:
             life.seen_late = self.seen.at
         if metadata.labels is not None:
             life.index = metadata.labels.index
+            life.revision = metadata.labels.template_hash or metadata.labels.revision_hash
         self.by_uid[life.uid] = self.present[life.key] = life
         self._read_status(life, added, manifest.status, self._read_manifest(life, manifest, created))
         return life
@@ -190,6 +207,7 @@ class PodFollower:
         life = self.present.get(updated.key)
         if life is None:
             return None
+        was_deleted = life.was_deleted
         life.group = updated.group or life.group
         deleted = None if updated.deletion is None else updated.deletion.at
         if updated.spared:
@@ -202,6 +220,8 @@ class PodFollower:
             self._read_status(life, updated, read_status(updated.status), deleted)
         elif deleted is not None:
             _begin_deletion(life, deleted)
+        if life.was_deleted and not was_deleted:
+            self._note_deletion(life)
         return life
 
     def _read_manifest(self, life: PodLife, manifest: _Pod, at: int) -> int | None:
@@ -282,6 +302,8 @@ class PodFollower:
         if life is None:
             return None
         life.removed = self.seen.at
+        if life.ended is None:
+            self._note_deletion(life)
         if life.stage <= LifeStage.LEAVING:
             life.end(_end_time(life, self.seen.at), was_deleted=True)
             life.left = self.seen.at if life.node else None
@@ -424,6 +446,7 @@ _RULES: Final[Mapping[type, Callable[[PodFollower, Any], PodLife | None]]] = {
 def set_owner(life: PodLife, kind: str, name: str) -> None:
     life.owner = name
     life.is_daemon = kind in _DAEMON_OWNERS
+    life.is_owned_by_pod = kind == "Pod"
 
 
 def _set_gates(life: PodLife, gates: tuple[str, ...], at: int) -> None:
@@ -464,6 +487,7 @@ def _spare(life: PodLife) -> None:
     if life.stage is LifeStage.LEAVING:
         life.ended = None
         life.was_deleted = False
+        life.deletion_position = 0
         life.stage = LifeStage.ASSUMED if life.bound is None else LifeStage.ON_NODE
     _withdraw_disruption(life)
 

@@ -55,6 +55,10 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     """Its completion index, if its Job has indexes."""
     is_daemon: bool = False
     """Whether it comes and goes with its node."""
+    is_owned_by_pod: bool = False
+    """Whether another Pod creates and deletes it at will, as a Spark driver does."""
+    revision: str = ""
+    """The hash of its template, if its controller rolls out new templates."""
     position: int = 0
     """The position of the event that added it."""
     stage: LifeStage = LifeStage.PENDING
@@ -82,6 +86,8 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
 
     was_deleted: bool = False
     """Whether a deletion ended it."""
+    deletion_position: int = 0
+    """The position at which it was deleted after its start, if that deletion alone may be a stop; else 0."""
     has_succeeded: bool = False
     """Whether its success ended it."""
     has_finish_time: bool = False
@@ -102,7 +108,7 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     was_released: bool = False
     """Whether ganger has evicted it because its gang stayed below its minimum."""
     eviction_seen: int | None = None
-    """When the log first saw an eviction whose cause only the node shows."""
+    """When the log first saw an eviction or a deletion whose cause only the node shows."""
     was_cordoned: bool = False
     """Whether its node was cordoned at that eviction."""
     evicting_taints: tuple[str, ...] = ()

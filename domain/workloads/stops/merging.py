@@ -3,9 +3,9 @@
 1. The signs of each Pod become incidents: each failure of a container, and at most one disruption, which
    ends the Pod. A sign about the whole job is an incident, too.
 2. In the order of time, an incident is a part of the last stop, or begins the next stop.
-3. What a counter shows beyond these stops is counted without a date.
-
-A Pod that ends without a sign begins no stop. So scaling, rollouts and deletions by users are no stops.
+3. The deletions that these stops do not explain become incidents too, if they have stopped the job
+   (`deletions.py`). Step 2 is then repeated.
+4. What a counter shows beyond these stops is counted without a date.
 """
 
 from bisect import bisect_left, bisect_right
@@ -27,9 +27,11 @@ from ganger.domain.findings.stops import (
     StopSign,
 )
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.lives.demand import Demand
 from ganger.domain.workloads.lives.members import members_of
 from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
+from ganger.domain.workloads.stops.deletions import stopping_deletions, was_deleted_early
 
 _SAME_MOMENT_US: Final = 2 * SECOND
 """Kubernetes gives most times in whole seconds, and programs write an Event after they act."""
@@ -46,6 +48,7 @@ _DISRUPTIONS: Final = (
     StopCause.DRAINED,
     StopCause.EVICTED,
     StopCause.RESTARTED_BY_OPERATOR,
+    StopCause.DELETED,
 )
 """The most specific cause is the first."""
 _BY_QUEUE: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.EVICTED_BY_QUEUE)
@@ -120,6 +123,7 @@ def merge_signs(
     lives: Iterable[PodLife],
     job_signs: Iterable[StopSign] = (),
     *,
+    demands: Sequence[Demand] = (),
     is_complete: bool = False,
     has_one_pod: bool = False,
     over: int | None = None,
@@ -130,7 +134,7 @@ def merge_signs(
     Signs may repeat, and have any order. `is_complete` says that `lives` has each Pod that ever had a node;
     then a sign about the whole job counts only if the job had such a Pod at that time. `has_one_pod`
     says that its Pods ran in turn, which a dump does not show for deleted Pods. After the time `over`, the
-    job had ended, and so could not be stopped.
+    job had ended, and so could not be stopped. Without the job's `demands`, no deletion is a stop by itself.
     """
     every = list(lives)
     lives = [
@@ -138,20 +142,24 @@ def merge_signs(
     ]  # without a phase, only its Events are known
     job_signs = sorted(job_signs, key=lambda sign: sign.at)
     incidents = [incident for life in lives if life.signs for incident in _incidents_of_pod(life)]
-    if not incidents and not job_signs:
+    if not (incidents or job_signs or any(was_deleted_early(life, over) for life in lives)):
         return JobStops(is_complete=is_complete)
     index = _LifeIndex(lives)
     incidents.extend(
         each for each in _incidents_of_job(job_signs, lives) if not is_complete or _has_hit_pods(each, index)
     )
-    incidents = sorted(_with_early_node_losses(incidents), key=_incident_order)
-    groups = _group_incidents(incidents, index, has_one_pod=has_one_pod)
-    groups = [group for group in groups if over is None or group[0].at < over + _SAME_MOMENT_US]
+
+    def stops_of(incidents: Sequence[_Incident]) -> tuple[Stop, ...]:
+        ordered = sorted(_with_early_node_losses(incidents), key=_incident_order)
+        groups = _group_incidents(ordered, index, has_one_pod=has_one_pod)
+        groups = [group for group in groups if over is None or group[0].at < over + _SAME_MOMENT_US]
+        return tuple(_stops_of_groups(groups, index, find_preemptor))
+
+    stops = stops_of(incidents)
+    if deletions := list(stopping_deletions(every, demands, stops, over)):
+        stops = stops_of([*incidents, *(_Incident(sign.at, sign, life) for life, sign in deletions)])
     member_names = {life.uid: member[0].name for member in members_of(every) for life in member if life.uid}
-    stops = tuple(
-        replace(stop, member=member_names.get(stop.pod_uid, stop.pod))
-        for stop in _stops_of_groups(groups, index, find_preemptor)
-    )
+    stops = tuple(replace(stop, member=member_names.get(stop.pod_uid, stop.pod)) for stop in stops)
     if undated := _undated_failures(incidents):
         # Each of these may have begun a new run.
         stops = tuple(replace(stop, ran_for=None) for stop in stops)
@@ -304,11 +312,17 @@ def _incidents_of_job(signs: Sequence[StopSign], lives: Iterable[PodLife]) -> It
         yield _Incident(sign.at + delay, sign)
 
 
-def _incident_order(incident: _Incident) -> tuple[int, bool, bool, tuple[str, ...]]:
-    """Sort by time. Within a moment, an exit that may only follow the end of a peer is the last."""
+def _incident_order(incident: _Incident) -> tuple[int, bool, bool, bool, tuple[str, ...]]:
+    """Sort by time. Within a moment, an exit or deletion that may only follow a peer is the last."""
     sign = incident.sign
     is_plain_exit = sign.cause is StopCause.CONTAINER_FAILED and sign.detail != OOM_KILLED
-    return incident.at, sign.cause in FAILURES, is_plain_exit, incident.source
+    return (
+        incident.at,
+        sign.cause in FAILURES,
+        is_plain_exit,
+        sign.cause is StopCause.DELETED,
+        incident.source,
+    )
 
 
 def _group_incidents(
@@ -353,6 +367,10 @@ def _is_part_of_stop(incident: _Incident, first: _Incident, index: _LifeIndex) -
             return delay <= _SAME_STOP_US
         is_all_down = not index.survivors(first.at, incident.at + _SAME_STOP_US)
         return delay <= SLOW_END_US and is_all_down and not (has_restarted or first.is_in_place)
+    if cause is StopCause.DELETED:
+        return delay == 0  # the job ran until this deletion, so an earlier stop was over
+    if incident.sign.detail == StopDetail.DELETION and delay <= _SAME_STOP_US and not has_restarted:
+        return True
     if cause in _REACTIONS:
         has_lost_pod = first.life is not None and not first.is_in_place
         patience = SLOW_END_US if has_lost_pod else _SAME_STOP_US

@@ -94,7 +94,13 @@ def _against_kubelet_eviction(case: Case, stop: Stop) -> Remedy:
     return _against_eviction(case, stop)
 
 
+def _against_deletion(case: Case, stop: Stop) -> Remedy:
+    return _cure(Fix.CHECK_JOB, "ask your administrator who deletes its Pods, or save checkpoints")
+
+
 def _against_drain(case: Case, stop: Stop) -> Remedy:
+    if stop.detail == StopDetail.DELETION:  # no PodDisruptionBudget prevents that
+        return _against_deletion(case, stop)
     return _cure(Fix.CHECK_JOB, "agree on a PodDisruptionBudget with your administrator, or save checkpoints")
 
 
@@ -164,4 +170,5 @@ _CURES: Final[dict[StopCause, Callable[[Case, Stop], Remedy]]] = {
     StopCause.PROBE_FAILED: _against_failed_probe,
     StopCause.CONTAINER_FAILED: _against_failed_container,
     StopCause.RESTARTED_BY_OPERATOR: _against_restart,
+    StopCause.DELETED: _against_deletion,
 }

@@ -10,7 +10,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.stops import FAILURES, OWN_FAILURES, Stop, StopCause, StopDetail
+from ganger.domain.findings.stops import FAILURES, OWN_FAILURES, Stop, StopCause, StopDetail, is_deletion
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
@@ -243,7 +243,7 @@ def stop_that_failed_job(case: Case) -> Stop | None:
     stops = case.read_stops().stops
     recent = [stop for stop in stops if -SECOND <= failure.since - stop.at <= _FAILS_AFTER_STOP_US]
     if failure.reason == "BackoffLimitExceeded":  # only the last Pod has exceeded the limit
-        recent = recent[-1:] if _counts_evictions(part) else []
+        recent = recent[-1:] if _counts_evictions(part) or any(map(is_deletion, recent[-1:])) else []
     last = next((stop for stop in reversed(recent) if stop.cause not in OWN_FAILURES), None)
     if last is None:
         return _fatal_container_failure(case, failure)
@@ -281,8 +281,8 @@ def _counts_evictions(part: JobPart) -> bool:
 
 def _resubmission_after(case: Case, part: JobPart, stop: Stop) -> Remedy:
     again = _run_again(case)
-    # Neither a failed container nor a reboot sets DisruptionTarget.
-    can_be_ignored = stop.cause not in FAILURES and stop.detail != StopDetail.REBOOT
+    # A failed container, a reboot and a deletion set no DisruptionTarget.
+    can_be_ignored = not (stop.cause in FAILURES or stop.detail == StopDetail.REBOOT or is_deletion(stop))
     if _counts_evictions(part) and can_be_ignored and stop.cause not in _CURED_IN_TEMPLATE:
         return Remedy(kind=Fix.RESUBMIT, phrase=(*again, f", with {_IGNORE_DISRUPTIONS}"))
     cure = cure_for(case, stop)
