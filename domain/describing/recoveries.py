@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.changes import DELETION_MARK, Action, Change, FieldChange, FieldPath, ListItem
+from ganger.domain.kube.node_conditions import is_bad_status
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND
 
@@ -119,7 +120,7 @@ def _worth(path: FieldPath, value: Any) -> Fraction | int:
             return value in (None, "None")
         case ("status", "conditions", ListItem() as condition, *_):
             status = value.get("status") if isinstance(value, dict) else value
-            return status in ("True", None) if condition == READY else status != "True"
+            return not is_bad_status(dict(condition.identity).get("type", ""), status)
         case ("status", "allocatable", _) | (*_, "nominalQuota"):
             return parse_quantity(value or 0)
         case ("spec", "hard" | "capability", _) | (*_, "borrowingLimit"):

@@ -70,6 +70,10 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """For a change in an operation: the time at which it was taken back."""
     successor_taints: tuple[str, ...] = ()
     """For a deleted node that is blamed: the taints that keep the job off the node which replaced it."""
+    bad_conditions: tuple[str, ...] = ()
+    """For an updated node that is blamed: the problems that it reports, such as `GpuUnhealthy=True`."""
+    meanwhile: "tuple[Change, ...]" = ()
+    """For an updated node that is blamed: its other updates of that time."""
     last_run: Ref | None = None
     """The run from which a job differs."""
     bare_pods: tuple[str, ...] = ()

@@ -138,6 +138,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     `condition` is what must be true of the job, and only its owner knows: `other nodes will do`.
     `drops_absent_label` means that it removes a selector which no node matches.
     `undoes_change` means that it takes back what stops the job; `node_users` use those nodes now.
+    `needs_faulty_node` means that one of its nodes has a bad condition.
     A wait `is_open_ended` if other waiting jobs can come first, so that no test shows when it ends.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
@@ -166,6 +167,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     misplaces: bool = False
     drops_absent_label: bool = False
     undoes_change: bool = False
+    needs_faulty_node: bool = False
     node_users: tuple[Ref, ...] = ()
     suspends: bool = False
     then_waits: bool = False

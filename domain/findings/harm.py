@@ -137,6 +137,7 @@ def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[
         sum(each.run_seconds for each in remedy.loses),
         harm,
         not is_tested,
+        remedy.needs_faulty_node,
         not remedy.undoes_change,
         remedy.kind.harm,
     )

@@ -56,6 +56,7 @@ _MAX_QUOTE_CHARS: Final = 600
 _MAX_WARNING_CHARS: Final = 240
 _MAX_OTHER_CAUSES: Final = 4
 _MAX_OTHER_FACTS: Final = 3
+_MAX_CIRCUMSTANCES: Final = 2
 _MAX_CHANGES: Final = 4
 _MAX_REMEDIES: Final = 4
 _DOUBTS_LABEL: Final = "Not checked"
@@ -169,7 +170,10 @@ def add_changes(page: TextLines, answer: Explanation, *, is_whole: bool, exact: 
     lines = change_lines(answer.changes or ())
     shown = lines if is_whole or len(lines) <= _MAX_CHANGES else lines[: _MAX_CHANGES - 1]
     format_time = partial(format_past_time, answer, exact=exact)
-    texts = [each.describe(format_time, all_positions=is_whole) for each in shown]
+    texts = []
+    for each in shown:
+        texts.append(each.describe(format_time, all_positions=is_whole))
+        texts += each.circumstances if is_whole else each.circumstances[:_MAX_CIRCUMSTANCES]
     if len(shown) < len(lines):
         texts.append(f"and {len(lines) - len(shown)} later changes")
     wrapped = [line for text in texts for line in wrap_lines(text, page.fact_width, hang=2)]

@@ -145,6 +145,8 @@ class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     """The words for the whole operation. The changes of one operation have the same summary."""
     operation: WholeOperation | None = None
     """The operation to which the change belongs. None if the reader may not see the object."""
+    circumstances: tuple[str, ...] = ()
+    """Sentences about the operation's blamed nodes: their bad conditions, and other changes of that time."""
 
 
 class ShownStop(ExplanationPart, frozen=True, kw_only=True):

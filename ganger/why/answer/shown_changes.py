@@ -94,6 +94,7 @@ def _render_visible_changes(
         writer=operation.writer,
         events=len({each.position for each in operation.changes}),
     )
+    circumstances = tuple(_describe_circumstances(changes, audience))
     for change in changes:
         field = change.fields[0] if change.fields else None
         yield BlamedChange(
@@ -108,7 +109,22 @@ def _render_visible_changes(
             text=audience.render(describe_change(change)),
             summary=summary,
             operation=whole,
+            circumstances=circumstances,
         )
+
+
+def _describe_circumstances(changes: Sequence[Change], audience: Audience) -> Iterator[str]:
+    from ganger.domain.describing.operation_words import describe_operation
+    from ganger.domain.describing.operations import join_changes
+
+    for condition in dict.fromkeys(each for change in changes for each in change.bad_conditions):
+        nodes = sorted({change.ref.name for change in changes if condition in change.bad_conditions})
+        yield f"{first_few(nodes)} {by_count(len(nodes), 'has', 'have')} the condition {condition}"
+    others = {each.identity: each for change in changes for each in change.meanwhile}
+    for operation in join_changes(others.values()):
+        writer = _visible_writer(operation.writer, audience)
+        lead = f"at that time, by {writer}" if writer else "at that time"
+        yield f"{lead}: {audience.render(describe_operation(operation))}"
 
 
 def _visible_writer(writer: str | None, audience: Audience) -> str | None:
@@ -140,6 +156,7 @@ class ChangeLine(NamedTuple):
     positions: list[int]
     first_position: int | None = None
     """Where the operation begins; None if `positions` are all that it has."""
+    circumstances: Sequence[str] = ()
 
     def describe(self, format_time: Callable[[str], str], *, all_positions: bool = False) -> str:
         """Return `9h ago, by kubectl-label: node n2 … (position 345)`."""
@@ -173,7 +190,9 @@ def _line_of(changes: Sequence[BlamedChange]) -> ChangeLine:
     if whole is None:
         return ChangeLine(first.summary, first.time, changes[-1].time, first.writer, positions)
     first_position = whole.position if whole.events > len(positions) else None
-    return ChangeLine(first.summary, whole.since, whole.until, whole.writer, positions, first_position)
+    return ChangeLine(
+        first.summary, whole.since, whole.until, whole.writer, positions, first_position, first.circumstances
+    )
 
 
 def describe_search_limits(limits: Sequence[str]) -> str:

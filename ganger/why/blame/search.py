@@ -17,6 +17,7 @@ from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.why.blame.harmless_changes import has_started_despite
 from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
+from ganger.why.blame.node_circumstances import with_circumstances
 from ganger.why.blame.operations import lasting_changes, operations_of
 from ganger.why.blame.undoing import UndoneCopies
 from ganger.why.case.case import Case
@@ -62,7 +63,7 @@ def blame_of(
     if not blamed or has_started_despite(case, blamed):
         return Blame(limits=logged.limits)
     blamed = without_dips(blamed)
-    return Blame(blamed, operations=operations_of(real, blamed))
+    return with_circumstances(real, Blame(blamed, operations=operations_of(real, blamed)))
 
 
 def _may_concern(case: Case, change: Change) -> bool:

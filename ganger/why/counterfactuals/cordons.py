@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import product
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
@@ -57,7 +58,7 @@ def search_fewest_nodes(
 ) -> Iterator[Remedy]:
     """Yield a remedy that changes as few of `nodes` as the job needs to start; `make` builds it.
 
-    Nodes that only a taint or cordon rules out are preferred, and among them those with more room.
+    Nodes that only a taint or cordon rules out are preferred: first healthy ones, then those with more room.
     If that is equal once the running jobs have ended, the nodes that have more room now come first.
     """
     every = sorted(nodes, key=lambda name: (-context.shortfall_before_jobs_end.count_fitting_on(name), name))
@@ -65,7 +66,8 @@ def search_fewest_nodes(
     suitable, needed = context.shortfall.nodes_by_room(
         _nodes_fitting_but_for_taints(context, every), _MAX_NODES
     )
-    ordered, enough = list(dict.fromkeys((*suitable, *ordered))), needed or enough
+    ordered = list(dict.fromkeys((*context.healthy_nodes_among(suitable), *suitable, *ordered)))
+    enough = needed or enough
     if first := _nodes_to_reopen_for_gang(context, every):
         ordered, enough = list(dict.fromkeys((*first, *ordered))), len(first)
     proved = prover.find_fewest_items(ordered, lambda names: make(sorted(names)), guess=enough)
@@ -86,9 +88,11 @@ def _nodes_to_reopen_for_gang(context: SearchContext, names: Sequence[str]) -> l
         return []
     pod = context.waiting_pods[-1]  # a leader, which is unlike the other members, is mostly the oldest
     order = {name: index for index, name in enumerate(names)}
-    for domain in closed_domains_for_group(context.state, context.groups[0], pod, context.state.at):
+    domains = closed_domains_for_group(context.state, context.groups[0], pod, context.state.at)
+    healthy = set(context.healthy_nodes_among(names)) if domains else set()
+    for allowed, domain in product((healthy, set(names)), domains):
         ranked = sorted(domain.nodes, key=lambda each: (-each.now, order.get(each.node.name, 0)))
-        if nodes := domain._replace(nodes=ranked).fewest_nodes_to_open(lambda node: node.name in order):
+        if nodes := domain._replace(nodes=ranked).fewest_nodes_to_open(allowed):
             return [node.name for node in nodes]
     return []
 
@@ -211,12 +215,14 @@ def search_tolerations(context: SearchContext, prover: Prover) -> Iterator[Remed
 def _untolerated_taints(context: SearchContext) -> list[tuple[Taint, ...]]:
     """Return the sets of node taints that repel a waiting Pod and are safe to tolerate.
 
+    Taints that only faulty nodes have are not safe.
     Sets on otherwise suitable nodes come first, then the smaller sets.
     """
     is_suitable: dict[tuple[Taint, ...], bool] = {}
     for (of_nodes, _), names in context.nodes_by_taints.items():
         sound = (each for each in of_nodes if each.effect != PREFER_NO_SCHEDULE and is_safe_to_tolerate(each))
-        if taints := tuple(each for each in sound if _repels_waiting_pod(context, each)):
+        taints = tuple(each for each in sound if _repels_waiting_pod(context, each))
+        if taints and context.healthy_nodes_among(names[:_MAX_NEAR_NODES]):
             is_suitable[taints] = is_suitable.get(taints, False) or any(
                 _nodes_fitting_but_for_taints(context, names)
             )

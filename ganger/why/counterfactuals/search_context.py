@@ -20,6 +20,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
+from ganger.why.case.bad_conditions import bad_conditions_by_node
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
@@ -90,6 +91,11 @@ class SearchContext:
         for facts in map(self.state.nodes.facts, self.state.nodes.names()):
             found.setdefault((facts.taints, facts.unschedulable), []).append(facts.name)
         return found
+
+    def healthy_nodes_among(self, nodes: Sequence[str]) -> list[str]:
+        """Return those of `nodes` that have no bad condition, in their order."""
+        faulty = bad_conditions_by_node(self.state, self.manifests_at, nodes)
+        return [node for node in nodes if node not in faulty]
 
     @cached_property
     def pods_by_node(self) -> dict[str, list[Pod]]:

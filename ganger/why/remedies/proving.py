@@ -31,6 +31,7 @@ from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.outlook.later_copies import users_of_nodes
 from ganger.why.outlook.prospect import prospect_of
+from ganger.why.remedies.faulty_nodes import with_repairs_first
 from ganger.why.remedies.judging import (
     case_after_other_jobs,
     case_of_promise,
@@ -95,7 +96,7 @@ def with_remedies(
     `blame` is given if it is known already.
     """
     if budget is None or not case.level:
-        return RemedyResults(list(findings), needs_repair=_needs_repair(case, findings))
+        return RemedyResults(with_repairs_first(case, findings), needs_repair=_needs_repair(case, findings))
     is_at_scheduler = bool(findings) and findings[0].stage is Stage.SCHEDULING and len(case.job.pending) > 1
     if is_at_scheduler and not all_pods and case.job.pods_need_each_other is None:
         case = dataclasses.replace(case, tests_next_pod=True)
@@ -158,6 +159,7 @@ class _RemedyTests:
         findings = [
             replace(each, remedies=tuple(self._with_effects_and_rivals(each.remedies))) for each in findings
         ]
+        findings = with_repairs_first(self._case, findings)
         if lacks_nodes:
             findings = list(map(_without_test_results, findings))
         # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.change_words import field_name
 from ganger.domain.describing.field_changes import undo_field, value_at
+from ganger.domain.describing.recoveries import is_improvement
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, FieldPath
 from ganger.domain.findings.commands import kubectl, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Configure, DeleteObject, Edit, Manifest, PutObject
@@ -73,6 +74,8 @@ def with_remedies_for_changes(
     """Add the remedy that undoes `changes`, tested by `verify`. A label that reports a fact stays."""
     if _is_undoing_offered(findings, changes):
         return list(findings)
+    if any(map(_devices_offered_instead, changes)):  # the old devices can still count as capacity
+        findings = _without_remedies(findings, Fix.REPAIR_DEVICES)
     if any(map(is_new_fact, changes)):
         findings = _without_remedies(findings, Fix.LABEL_NODES)
         findings = _with_new_values_selected(case, findings, changes, verify)
@@ -255,12 +258,32 @@ def _step_that_undoes(of_field: Sequence[Change]) -> _NodeStep:
             return _NodeStep(Fix.UNCORDON, "uncordon")
         case ("spec", "taints", _) if old is None:
             return _step_that_removes(parse_taint(new))
+        case ("status", "allocatable", str(resource)) if others := _devices_offered_instead(of_field[0]):
+            offer = f" to offer {old} {resource} again, in place of {first_few(others)}"
+            return _NodeStep(Fix.RESTORE_NODE, "configure", offer)
         case ("status", "allocatable" | "capacity", str(resource)):
             return _NodeStep(Fix.REPAIR_NODE, "repair", f", to offer {old} {resource} again")
         case ("status", *_):
             return _NodeStep(Fix.REPAIR_NODE, "repair")
         case _:
             return _NodeStep(Fix.UNDO, f"undo the change of {field_name(path)} on")
+
+
+def _devices_offered_instead(change: Change) -> list[str]:
+    """Return the resources that a node gained when it lost another of the same vendor, as by a MIG split."""
+    gains = (each for each in change.meanwhile if is_improvement(each.fields[0]))
+    vendor = _vendor_of_resource_in(change)
+    return [
+        str(each.fields[0].path[-1]) for each in gains if vendor and _vendor_of_resource_in(each) == vendor
+    ]
+
+
+def _vendor_of_resource_in(change: Change) -> str:
+    match change.fields[0].path if change.fields else ():
+        case ("status", "allocatable", str(resource)):
+            return resource.rpartition("/")[0]
+        case _:
+            return ""
 
 
 def _step_that_removes(taint: Taint) -> _NodeStep:
@@ -271,9 +294,12 @@ def _step_that_removes(taint: Taint) -> _NodeStep:
 
 
 def _users_of_reassigned_nodes(case: Case, parts: Iterable[Remedy]) -> tuple[Ref, ...]:
-    """Return the other jobs and services on the nodes that a label or a taint has given another purpose."""
+    """Return the other jobs and services on the nodes that a change has given another purpose."""
     nodes = {
-        each for part in parts if part.kind in (Fix.LABEL_NODES, Fix.REMOVE_TAINT) for each in part.subjects
+        each
+        for part in parts
+        if part.kind in (Fix.LABEL_NODES, Fix.REMOVE_TAINT, Fix.RESTORE_NODE)
+        for each in part.subjects
     }
     own = {pod.key for pod in case.job.pods}
     pods = (pod for pod in case.state.bound_pods() if f"Node/{pod.node}" in nodes and pod.key not in own)

@@ -1,6 +1,6 @@
 """Finds the topology domains that fail for their closed nodes: those with a taint or a cordon."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 
 from ganger.domain.describing.figures import CauseKind
@@ -31,11 +31,11 @@ class DomainWithClosedNodes(NamedTuple):
     def fits_if_opened(self) -> bool:
         return sum(each.now for each in self.nodes) >= self.missing
 
-    def fewest_nodes_to_open(self, can_open: Callable[[NodeFacts], bool]) -> list[NodeFacts]:
+    def fewest_nodes_to_open(self, allowed: Container[str]) -> list[NodeFacts]:
         """Return the fewest nodes to untaint or uncordon for the missing Pods; empty if too few exist."""
         nodes, room = [], 0
         for each in self.nodes:
-            if room < self.missing and can_open(each.node):
+            if room < self.missing and each.node.name in allowed:
                 nodes.append(each.node)
                 room += each.now
         return nodes if room >= self.missing else []

@@ -1,10 +1,13 @@
 """The tainted or cordoned nodes for lack of which Kueue finds no topology domain, and how to reopen them."""
 
+from itertools import product
+
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.objects import KueuePodSet
+from ganger.why.case.bad_conditions import bad_conditions_by_node
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.counterfactuals.cordons import is_tolerated_after_repair, repair_and_uncordon_remedy
@@ -19,8 +22,11 @@ def closed_node_clauses_and_remedy(
     domains = domains_needing_closed_nodes(
         queued.topology_room.room_by_node(queued.workload, pods, flavor), pods.count
     )
-    for domain in domains:
-        if nodes := domain.fewest_nodes_to_open(lambda node: is_tolerated_after_repair(node, tolerations)):
+    closed = (each.node for domain in domains for each in domain.nodes)
+    usable = {node.name for node in closed if is_tolerated_after_repair(node, tolerations)}
+    faulty = bad_conditions_by_node(queued.case.state, queued.case.manifests_at, sorted(usable))
+    for allowed, domain in product((usable.difference(faulty), usable), domains):
+        if nodes := domain.fewest_nodes_to_open(allowed):
             remedy = repair_and_uncordon_remedy(nodes)
             remedy = replace(remedy, commands=kubectl_commands_for(queued.case, remedy.edits))
             return describe_closed_nodes(domain, pods.required_topology, tolerations), [remedy]
