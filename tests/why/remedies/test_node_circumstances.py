@@ -48,7 +48,7 @@ def test_the_healthy_spare_comes_first_in_any_order_of_names_and_cordons(ask, si
 def test_without_a_spare_the_sick_node_is_to_be_repaired_first(ask):
     answer = ask(*POOL, reporting(node("n2"), cordoned=True, GpuUnhealthy="True"))
     assert answer.changes[0].circumstances == ("n2 has the condition GpuUnhealthy=True",)
-    assert answer.would_help[0].summary.startswith(
+    assert answer.would_help[0].change.startswith(
         "repair node n2, which has GpuUnhealthy=True, and then uncordon"
     )
     assert "kubectl uncordon n2" not in commands_of(answer)
@@ -74,11 +74,11 @@ def test_a_node_that_offers_other_devices_needs_no_repair(ask, capacity):
     split = offering(node("n2", **setting), {GPU: "0", SLICE: "56"}, {GPU: capacity, SLICE: "56"})
     answer = ask(*POOL, node("n2", **setting), offering(node("n2", **setting), {GPU: "0"}, {}), split)
     assert "nvidia.com/mig.config=all-1g.10gb" in answer.changes[0].circumstances[0]
-    assert answer.would_help[0].summary.startswith(
+    assert answer.would_help[0].change.startswith(
         f"configure node n2 to offer 8 {GPU} again, in place of {SLICE}"
     )
-    assert not any("repair" in each.summary for each in answer.would_help)
+    assert not any("repair" in each.change for each in answer.would_help)
 
 
 def test_a_node_that_only_lost_its_devices_needs_a_repair(ask):
-    assert ask(*POOL, offering(node("n2"), {GPU: "0"}, {})).would_help[0].summary.startswith("repair")
+    assert ask(*POOL, offering(node("n2"), {GPU: "0"}, {})).would_help[0].change.startswith("repair")
