@@ -1,0 +1,110 @@
+"""Compares `why` and `changes` with what a change did. The judge knows no list of harms.
+
+A job runs twice in a cluster with a change, and twice in a twin without it. If the second run fares worse
+than in the twin, `why` must name the change, and `changes` the victim. Otherwise no trial may blame anything.
+
+The runs are played forwards, with no code of `ganger/why/`. But the players are mostly ganger's own models:
+
+- Its simulator is the scheduler, the kubelets, the controllers of claims, and the API server for their kinds.
+- `pod_admission.py` adds the admission plugins, with the arithmetic of `domain/creation/`.
+- `kueue.py` writes the decisions of `domain/quota/`. It has no finalizers, timeouts or backoffs.
+
+So the judge cannot see a fault that is in these models; the recordings of real clusters test them. Nothing
+plays the programs of `topics/unplayed.yaml`, services, images, or the deletion of a namespace with its
+content. Objects have no field managers: a change is recognized by its object and its time.
+"""
+
+from contextlib import closing
+
+import msgspec
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND
+from ganger.store.engine import open_store
+from ganger.why.operations.listing import list_changes
+from ganger.why.question import search_budget, why_job
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.twins.play import Start
+from support.twins.samples import JOB, kind_of
+from support.week.answers import time_of
+
+_HARM_OF_START = {Start.WAITS: "waits", Start.STUCK: "cannotStart"}
+_NEXT_RUN = "nextRunCannotStart"
+
+
+def disagreements(drawn):
+    """Return a sentence for each fault of the answers. The words before its colon name the class."""
+    played = drawn.played
+    with closing(open_store(str(played.store), create=False, read_only=True)) as store:
+        cluster = Cluster.open(store, "default", clock=VirtualClock(played.now * SECOND))
+        why = why_job(cluster, Ref("Job", "team", played.job), budget=search_budget(None))
+        changes = list_changes(cluster)
+    return [
+        *_judge_why(drawn, msgspec.to_builtins(why)),
+        *_judge_changes(drawn, msgspec.to_builtins(changes)),
+    ]
+
+
+def harms_of(drawn, change):
+    """Return in which ways the job fares worse than in the twin without `change`."""
+    fate = drawn.played.fate
+    twin = drawn.fate_without(change)
+    harms = set()
+    if fate.start > twin.start:
+        harms.add(_HARM_OF_START[fate.start])
+    if fate.was_preempted > twin.was_preempted:
+        harms.add("preempted")
+    if fate.stops > twin.stops:
+        harms.add("stopped")
+    if fate.is_next_run_stuck > twin.is_next_run_stuck:
+        harms.add(_NEXT_RUN)
+    return harms
+
+
+def _judge_why(drawn, answer):
+    named = []
+    for each in answer.get("changes", ()):
+        change = _change_in_why(drawn, each)
+        if change and harms_of(drawn, change) - {_NEXT_RUN}:
+            named.append(change)
+        elif each.get("tested", True):
+            yield f"why blames an innocent change: {each['text']}"
+    harms = harms_of(drawn, drawn.change) - {"stopped", _NEXT_RUN}
+    is_wait_of_other_job = kind_of(drawn.change.manifest) == JOB and harms == {
+        "waits"
+    }  # no equal run started
+    if harms and not named and not is_wait_of_other_job:
+        yield f"why names no change ({min(harms)}): its outlook is {answer.get('outlook')}"
+
+
+def _change_in_why(drawn, named):
+    if named["action"] == "resubmitted":
+        return drawn.change if kind_of(drawn.change.manifest) == JOB else None
+    change = _change_at(drawn, named["time"])
+    return change if change and change.subject == named["object"] else None
+
+
+def _change_at(drawn, time):
+    return dict(zip(drawn.played.times, drawn.changes, strict=True)).get(time_of(time))
+
+
+def _judge_changes(drawn, answer):
+    told = set()
+    for operation in answer["operations"]:
+        change = _change_at(drawn, operation["since"])
+        for victim in operation["hurt"]:
+            if not victim["job"].startswith("Job/team/train"):
+                continue
+            harm = victim["harm"]
+            if change and harm in harms_of(drawn, change):
+                told.add(harm)
+            else:
+                yield f"changes blames an innocent change ({harm}): {operation['summary']}"
+    due = harms_of(drawn, drawn.change) - {"preempted"}
+    if "cannotStart" in due:
+        due.discard(_NEXT_RUN)
+    for harm in sorted(due - told):
+        yield f"changes lacks the victim ({harm}): it has {sorted(told)}"
+    for sentence in answer["unexamined"]:
+        yield f"changes leaves a part unexamined: {sentence}"

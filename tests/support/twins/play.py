@@ -1,0 +1,216 @@
+"""Plays the runs of a job in one cluster, with some changes between them, and sees how the runs fare."""
+
+from contextlib import closing
+from enum import IntEnum
+from pathlib import Path
+from typing import NamedTuple
+
+from support.stopped_jobs.cluster import name_of, uid_of
+from support.stopped_jobs.disruptions import mark_as_evicted
+from support.stores.caching import copy_without_caches
+from support.stores.empty_store import open_new_store
+from support.twins import kueue
+from support.twins.cluster import TwinCluster, Unplayable
+from support.twins.jobs import Run
+from support.twins.pod_admission import update_quota_status
+from support.twins.samples import JOB, copy_of, kind_of, merged, samples_of
+
+_PAUSE_S = 90
+_MAX_CYCLES = 20
+
+
+class Story(NamedTuple):
+    """The `steps` after the first run, and the GPUs of each Pod. Each job has two Pods, for two nodes of 8."""
+
+    steps: str
+    gpus: int
+    rival_priority: str = "normal"
+
+
+STORIES = {
+    "alone": Story("change submit", 8),
+    "beside a rival": Story("submit_rival change submit", 4),
+    "preempts a rival": Story("submit_rival change submit", 8, "low"),
+    "behind a rival": Story("submit_rival change submit", 8),
+    "before an urgent rival": Story("submit change submit_rival", 4, "high"),
+    "before a humble rival": Story("submit change submit_rival", 8, "low"),
+    "taken back": Story("submit change take_back evict", 8),
+}
+
+
+class Setting(NamedTuple):
+    """All that the twins have in common. With `keeps_runs`, the runs have generated names."""
+
+    story: str
+    topics: tuple[str, ...] = ("nodes",)
+    rival_namespace: str = "lab"
+    keeps_runs: bool = False
+
+    @property
+    def job(self):
+        return self._job_of(self.topics, "team", "train")
+
+    @property
+    def rival(self):
+        job = self._job_of({"nodes", "kueue"}.intersection(self.topics), self.rival_namespace, "rival")
+        priority = STORIES[self.story].rival_priority
+        job["spec"]["template"]["spec"]["priorityClassName"] = priority
+        if "kueue" in self.topics:
+            job["metadata"]["labels"][kueue.PRIORITY_LABEL] = priority
+        return job
+
+    def _job_of(self, topics, namespace, name):
+        job = copy_of(samples_of(topics).job)
+        job["metadata"] |= {"namespace": namespace, "name": name}
+        template = job["spec"]["template"]
+        template["metadata"]["labels"]["app"] = name
+        (container,) = template["spec"]["containers"]
+        container["resources"]["limits"] = {"nvidia.com/gpu": str(STORIES[self.story].gpus)}
+        return job
+
+
+class Start(IntEnum):
+    RUNS = 0
+    WAITS = 1
+    """It runs once the rival has ended."""
+    STUCK = 2
+
+
+class Fate(NamedTuple):
+    """How the second run fares. In each field, more is worse."""
+
+    start: Start = Start.RUNS
+    stops: int = 0
+    """In how many steps it lost a running Pod."""
+    was_preempted: bool = False
+    is_next_run_stuck: bool = False
+
+    def is_worse_than(self, other):
+        return any(own > theirs for own, theirs in zip(self, other, strict=True))
+
+
+class Played(NamedTuple):
+    """`store` has the record up to the question. `times` has the second of each change."""
+
+    fate: Fate
+    store: Path
+    job: str
+    times: list[int]
+    now: int
+
+
+def play(setting, changes, path):
+    """Play one cluster, whose record goes to `path`. Raises Unplayable."""
+    with closing(open_new_store(path.with_suffix(".whole"))) as store:
+        script = _Script(store, setting, changes)
+        script.play_until_question()
+        now = script.cluster.now
+        copy_without_caches(store, path)
+        return Played(script.play_to_end(), path, name_of(script.second.job), script.times, now)
+
+
+class _Script:
+    def __init__(self, store, setting, changes):
+        self.cluster = TwinCluster(store, self._note_preemption)
+        self.second = None
+        self.times = []
+        self._setting = setting
+        self._changes = changes
+        self._job = setting.job
+        self._runs = []
+        self._stops = 0
+
+    def play_until_question(self):
+        for each in samples_of(self._setting.topics).objects:
+            self.cluster.apply(each)
+        self._settle()
+        self.cluster.wait(7200)
+        first = self._submit_run()
+        assert first.is_running, f"the first run does not start: {[each['status'] for each in first.pods]}"
+        self.cluster.wait(600)
+        self._end(first)
+        for step in STORIES[self._setting.story].steps.split():
+            running = self._running_pods()
+            getattr(self, f"_{step}")()
+            self._stops += not running <= self._running_pods()
+        self.cluster.emit(self.second.job, "clock", "Tick", "A record ends at its last change.")
+        self.cluster.recorded()
+
+    def play_to_end(self):
+        """End the rival, and then the second run, to see what only had to wait."""
+        start = Start.RUNS if self.second.is_running else Start.WAITS
+        was_preempted = self.second.was_preempted
+        for rival in [each for each in self._runs if each is not self.second]:
+            self._end(rival)
+        if not self.second.is_running:
+            start = Start.STUCK
+        self._end(self.second)
+        return Fate(start, self._stops, was_preempted, not self._submit_run().is_running)
+
+    def _running_pods(self):
+        return set(map(uid_of, self.second.live_pods)) if self.second and self.second.is_running else set()
+
+    def _submit(self):
+        self.second = self._submit_run()
+
+    def _submit_rival(self):
+        self._start(self._setting.rival)
+
+    def _change(self):
+        for change in self._changes:
+            self.times.append(self.cluster.now)
+            self._make(change)
+
+    def _take_back(self):
+        for change in self._changes:
+            self._make(change.reversed())
+
+    def _evict(self):
+        for pod in self.second.live_pods:
+            mark_as_evicted(self.cluster, pod)
+            self.cluster.delete(pod)
+        self._settle()
+
+    def _make(self, change):
+        if kind_of(change.manifest) == JOB:
+            self._job = change.after
+        else:
+            self.cluster.make(change)
+        self._settle()
+
+    def _submit_run(self):
+        generated = {"generateName": "train-", "name": f"train-{self.cluster.random_suffix()}"}
+        return self._start(merged(self._job, {"metadata": generated if self._setting.keeps_runs else {}}))
+
+    def _start(self, manifest):
+        self._runs.append(Run(self.cluster, manifest))
+        self._settle()
+        return self._runs[-1]
+
+    def _end(self, run):
+        self._runs.remove(run)
+        has_run = run.is_running
+        if has_run:
+            run.finish()
+        if not (has_run and self._setting.keeps_runs):
+            run.delete()
+        self._settle()
+
+    def _settle(self):
+        """Let all controllers work until they change nothing more. Then pause."""
+        for _ in range(_MAX_CYCLES):
+            before = self.cluster.writes
+            if "kueue" in self._setting.topics:
+                kueue.reconcile(self.cluster, self._runs)
+            for run in self._runs:
+                run.create_pods()
+            self.cluster.simulator.settle()
+            update_quota_status(self.cluster, "team")
+            if self.cluster.writes == before:
+                self.cluster.wait(_PAUSE_S)
+                return
+        raise Unplayable("the controllers do not come to rest")
+
+    def _note_preemption(self, pod):
+        for run in self._runs:
+            run.was_preempted |= run.owns(pod)
