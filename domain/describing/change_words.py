@@ -15,6 +15,7 @@ from ganger.domain.findings.changes import (
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.taints import format_taint, parse_taint
 from ganger.domain.kube.wording import count_noun
+from ganger.domain.workloads.kind_traits import traits_of
 
 _LONGEST_VALUE: Final = 160
 _MOST_FIELDS: Final = 6
@@ -96,6 +97,8 @@ def describe_field(kind: str, field: FieldChange) -> str:
         return text
     if kind == "Node" and (text := _describe_node_field(field)):
         return text
+    if field.path == traits_of(kind).edit_sign:
+        return "was edited"
     before = format_value(field.before)
     after = format_value(field.after)
     match field.path:
@@ -107,13 +110,21 @@ def describe_field(kind: str, field: FieldChange) -> str:
             )
         case (*_, "gang", "minCount" | "minGroupCount" as minimum):
             return f"went from a {minimum} of {before} to {after}"
+        case ("spec", "claimRef"):
+            return "was freed of its claim" if field.after is None else "was reserved for a claim"
+        case ("spec", "drivers", ListItem() as driver, "allocatable", "count"):
+            return f"{_describe_amount('limit', 'volumes', field)} of the driver {_item_name(driver)}"
         case ("spec", "hard", str(resource)):
             return _describe_amount("limit", resource, field)
         case (*_, "flavors", ListItem() as flavor, "resources", ListItem() as item, str(quota)) if (
             quota in QUOTA_FIELDS
         ):
             return f"{_describe_amount(quota, _item_name(item), field)} in flavor {_item_name(flavor)}"
-        case (*_, "flavors" | "devices" | "schedulingGates" as items, ListItem() as item):
+        case (
+            *_,
+            "flavors" | "devices" | "drivers" | "schedulingGates" | "webhooks" as items,
+            ListItem() as item,
+        ):
             noun = "scheduling gate" if items == "schedulingGates" else str(items).removesuffix("s")
             return _describe_entry(noun, field, _item_name(item), _item_name(item))
         case _:

@@ -46,16 +46,26 @@ def changed_fields(kind: str, before: Mapping[str, Any], after: Mapping[str, Any
     """Return the fields that differ, without bookkeeping and the counters of a status."""
     old = _compared_fields(kind, before)
     new = _compared_fields(kind, after)
-    if old == new:  # most versions of a quota differ only in its usage
-        return []
-    return list(_differences((), _without_noise("", old), _without_noise("", new)))
+    fields = []
+    if old != new:  # most versions of a quota differ only in its usage
+        fields = list(_differences((), _without_noise("", old), _without_noise("", new)))
+    if (sign := traits_of(kind).edit_sign) and all(map(_is_label_or_annotation, fields)):
+        edit = FieldChange(sign, value_at(before, sign), value_at(after, sign))
+        if edit.before != edit.after and None not in (edit.before, edit.after):  # older recorders wrote none
+            fields.append(edit)
+    return fields
+
+
+def _is_label_or_annotation(field: FieldChange) -> bool:
+    return field.path[:2] in (("metadata", "labels"), ("metadata", "annotations"))
 
 
 def _compared_fields(kind: str, manifest: Mapping[str, Any]) -> Manifest:
     compared = {name: value for name, value in manifest.items() if name not in _UNCOMPARED_PARTS}
     traits = traits_of(kind)
-    metadata = (*_COMPARED_METADATA, "generation") if traits.compares_generation else _COMPARED_METADATA
-    for part, names in (("metadata", metadata), ("status", traits.compared_status)):
+    if traits.edit_sign:
+        compared.pop(traits.edit_sign[0], None)
+    for part, names in (("metadata", _COMPARED_METADATA), ("status", traits.compared_status)):
         compared[part] = {name: _part_at(manifest.get(part), name) for name in names}
     return compared
 

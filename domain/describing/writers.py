@@ -4,8 +4,9 @@ from collections.abc import Mapping
 from itertools import accumulate
 
 from ganger.domain.findings.changes import DELETION_MARK, FieldChange, FieldPath, ListItem
-from ganger.domain.log.envelope import USER, item_step, path_step
-from ganger.domain.log.events import Event
+from ganger.domain.log.envelope import USER, Writers, item_step, path_step
+from ganger.domain.log.events import Event, ObjectObserved
+from ganger.domain.workloads.kind_traits import traits_of
 
 
 def writer_of(event: Event, field: FieldChange | None) -> str | None:
@@ -25,9 +26,19 @@ def writer_of(event: Event, field: FieldChange | None) -> str | None:
         return None  # a removed field has no manager
     if field.path == DELETION_MARK and not writers.audited:
         return None  # the API server sets it
+    if isinstance(event.payload, ObjectObserved) and field.path == traits_of(event.payload.kind).edit_sign:
+        return _editor(writers, field.path)
     if writers.object and field.path[:1] != ("status",):
         return writers.object  # the fields of a new object are its creator's
     return _sole_writer(writers.fields, field.path)
+
+
+def _editor(writers: Writers, edit_sign: FieldPath) -> str | None:
+    """Return who edited fields that the log lacks. Neither the creator nor a later labeller need have."""
+    if not writers.audited:
+        return _sole_writer(writers.fields, edit_sign)
+    users = (user for path, user in writers.fields.items() if not path.startswith(("/metadata", "/status")))
+    return next(users, None)
 
 
 def _sole_writer(writers: Mapping[str, str], path: FieldPath) -> str | None:

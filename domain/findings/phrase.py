@@ -14,9 +14,20 @@ from ganger.domain.kube.wording import HIDDEN, by_count, count_noun, first_few, 
 MAX_SHOWN: Final = 3
 
 CROSS_NAMESPACE_KINDS: Final = frozenset(
-    ("MutatingWebhookConfiguration", "PersistentVolume", "ValidatingWebhookConfiguration", "VolumeAttachment")
+    (
+        "MutatingAdmissionPolicy",
+        "MutatingAdmissionPolicyBinding",
+        "MutatingWebhookConfiguration",
+        "PersistentVolume",
+        "ValidatingAdmissionPolicyBinding",
+        "ValidatingWebhookConfiguration",
+        "VolumeAttachment",
+    )
 )
-"""Cluster-wide kinds that can reveal any namespace: a volume its claim, a webhook its Service."""
+"""Cluster-wide kinds that can reveal any namespace: a volume its claim, a webhook its Service.
+
+A binding is often named after its namespace. A validating policy is public, since its refusals name it.
+"""
 
 QUEUE_KINDS: Final = frozenset(("ClusterQueue", "Cohort", "Queue"))
 """The cluster-wide queues of Kueue, Volcano and KAI. A server's tenant sees only the queues that it uses."""

@@ -28,12 +28,14 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     """A new object of the same name would lack the data of a deleted object."""
     compared_status: tuple[str, ...] = ()
     """The fields of the status whose changes count."""
-    compares_generation: bool = False
-    """The log has no spec, so only a new generation shows an edit."""
+    edit_sign: tuple[str, ...] = ()
+    """The path of the field whose new value shows an edit of the fields that the log lacks."""
     gauges: tuple[str, ...] = ()
     """The fields that a program measures, and rewrites all day."""
     immutable: tuple[str, ...] = ()
     """The fields, such as `spec.volumeMode`, to which only a new object can give their old value."""
+    frozen_by: str = ""
+    """A field of the spec. While it is set, the API server may refuse each edit of the spec."""
 
 
 DEFAULT_TRAITS: Final = Traits()

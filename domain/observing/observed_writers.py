@@ -16,16 +16,19 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.envelope import Writers, item_step, path_step
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, kind_of
 from ganger.domain.log.object_events import Added, Deleted, Updated
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
+from ganger.domain.workloads.kind_traits import traits_of
 from ganger.domain.workloads.needed_kinds import EVENTS
 
 _UNKNOWN: Final = ""
 _PLACEHOLDERS: Final = ("ancient-changes", "before-first-apply", "unknown")
 """The API server's names for managers that it has merged, or does not know."""
 _WRITTEN_METADATA: Final = ("annotations", "labels")
+_WATCH_DELAY_US: Final = 5 * SECOND
 
 
 class _Entry(msgspec.Struct, rename="camel"):
@@ -57,18 +60,18 @@ class _Owner(NamedTuple):
     parts: dict[str, Any]
 
 
-def find_writers(seen: Observation, payloads: Sequence[Payload], first: int) -> dict[int, Writers]:
+def find_writers(seen: Observation, payloads: Sequence[Payload], first: int, now: int) -> dict[int, Writers]:
     """Return the known writers by index in `payloads`. The events from the index `first` on are of `seen`."""
     if seen.kind == POD.name or (seen.api_group, seen.kind) in EVENTS:
         return {}
     return {
         index: writers
         for index in range(first, len(payloads))
-        if (writers := _writers_of_event(seen, payloads[index])) is not None
+        if (writers := _writers_of_event(seen, payloads[index], now)) is not None
     }
 
 
-def _writers_of_event(seen: Observation, payload: Payload) -> Writers | None:
+def _writers_of_event(seen: Observation, payload: Payload, now: int) -> Writers | None:
     if not isinstance(payload, Added | Updated | Deleted | ObjectObserved | ObjectGone):
         return None
     kind = payload.kind if isinstance(payload, ObjectObserved | ObjectGone) else kind_of(payload)
@@ -79,12 +82,14 @@ def _writers_of_event(seen: Observation, payload: Payload) -> Writers | None:
     if seen.change == "DELETED":
         return None
     try:
-        return seen.writers or _managers_of_event(seen, payload)
+        return seen.writers or _managers_of_event(seen, payload, now)
     except PARSE_ERRORS:
         return None  # a change with unreadable `managedFields` is logged without a writer
 
 
-def _managers_of_event(seen: Observation, payload: Added | Updated | ObjectObserved) -> Writers | None:
+def _managers_of_event(
+    seen: Observation, payload: Added | Updated | ObjectObserved, now: int
+) -> Writers | None:
     source = msgspec.json.encode(seen.object) if isinstance(seen.object, dict) else seen.object
     metadata = msgspec.json.decode(source, type=_ManagedObject).metadata
     entries = metadata.managed_fields
@@ -97,6 +102,8 @@ def _managers_of_event(seen: Observation, payload: Added | Updated | ObjectObser
         return None
     owners = [_Owner(entry.writer, msgspec.json.decode(entry.fields_v1)) for entry in entries]
     managers = _managers_of_manifest(seen.kind, payload.object, owners, is_one_write=is_one_write)
+    if is_one_write and isinstance(payload, ObjectObserved) and (sign := traits_of(payload.kind).edit_sign):
+        managers["".join(map(path_step, sign))] = _manager_of_last_write(entries, now)
     return Writers(fields=dict(sorted(managers.items()))) if any(managers.values()) else None
 
 
@@ -106,6 +113,16 @@ def _creator(metadata: _Metadata) -> str:
     if len(entries) != 1 or entries[0].time is None or metadata.creation_timestamp is None:
         return _UNKNOWN
     return entries[0].writer if entries[0].time <= metadata.creation_timestamp else _UNKNOWN
+
+
+def _manager_of_last_write(entries: Sequence[_Entry], now: int) -> str:
+    """Return the only manager that has just written. A write that only removes fields leaves no trace."""
+    times = [
+        (parse_rfc3339(each.time), each.writer) for each in entries if each.time and not each.subresource
+    ]
+    newest = max((at for at, _ in times), default=0)
+    names = {name for at, name in times if at == newest}
+    return names.pop() if len(names) == 1 and now - newest <= _WATCH_DELAY_US else _UNKNOWN
 
 
 def _is_status_newest(entries: Sequence[_Entry]) -> bool:

@@ -22,14 +22,18 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_kind
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
+from ganger.domain.workloads.read_kinds.policies import ADMISSION_POLICIES
 from ganger.domain.workloads.read_kinds.published_policy import LEASE
 from ganger.domain.workloads.registry import READ_KINDS
 
 _ONLY_READ: Final = tuple(each.kind for each in READ_KINDS)
 _OF_KUBERNETES: Final = ("", "admissionregistration.k8s.io", "apps", "batch", "node.k8s.io")
+_ONLY_RECORDED: Final = frozenset(each.kind.resource for each in ADMISSION_POLICIES)
 
-BUILT_IN: Final = tuple(kind for kind in _ONLY_READ if kind.group in _OF_KUBERNETES)
-"""The declared kinds that are no custom resources."""
+BUILT_IN: Final = tuple(
+    kind for kind in _ONLY_READ if kind.group in _OF_KUBERNETES and kind.resource not in _ONLY_RECORDED
+)
+"""The declared kinds that every cluster serves."""
 
 ALWAYS_SERVED_KINDS: Final = (
     NODE,
@@ -131,6 +135,11 @@ def needed_kinds(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -
         if is_needed_kind(*(name := (kind.group, kind.name))) or (name in own and kind.namespaced)
     ]
     return sorted(needed, key=lambda kind: kind_read_order(kind.group, kind.name))
+
+
+def kinds_needed_for_moment(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -> list[Kind]:
+    """Return the `needed_kinds` of a dump or a live question, which see no changes."""
+    return [kind for kind in needed_kinds(served, declarations) if kind.resource not in _ONLY_RECORDED]
 
 
 def _with_preferred_versions(versions: Sequence[str], kind: Kind) -> Kind:

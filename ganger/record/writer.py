@@ -135,7 +135,7 @@ class RecordWriter:
                     observer.observe(seen, now) if error is None else observer.report_unreadable(seen, error)
                 )
                 payloads += reconciled(observed)
-                writers |= find_writers(seen, payloads, starts[-1])
+                writers |= find_writers(seen, payloads, starts[-1], now)
             payloads += self._unreadable_kinds_events(observer, facts)
             try:
                 return self._commit(memory, payloads, writers, versions, now, listing=listing)

@@ -155,7 +155,7 @@ RESOURCE_FLAVOR: Final = _kueue_kind(
             tolerations=fields("operator effect", "key value"),
         )
     ),
-    Traits(shares_out=True, tested=("spec",)),
+    Traits(shares_out=True, frozen_by="topologyName", tested=("spec",)),
 )
 
 WORKLOAD_PRIORITY_CLASS: Final = _kueue_kind(

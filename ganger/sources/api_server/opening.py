@@ -23,9 +23,9 @@ from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.needed_kinds import (
     CLAIM_RESOURCES,
+    kinds_needed_for_moment,
     listed_kind_name,
     needed_api_groups,
-    needed_kinds,
     optional_resources,
 )
 from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
@@ -90,7 +90,7 @@ def resolve_cluster_access(
 def discover_needed_kinds(access: ClusterAccess, declarations: Sequence[JobKind] = ()) -> list[Kind]:
     """Return the kinds that ganger reads and that the cluster serves. Raises ClusterError."""
     with closing(ApiClient(access)) as client:
-        return needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
+        return kinds_needed_for_moment(served_kinds(client, needed_api_groups(declarations)), declarations)
 
 
 def needs_kind_discovery(word: str) -> bool:
@@ -141,7 +141,9 @@ def open_live_cluster_source(
         namespace, tally = namespace or access.namespace, tally or ReadTally()
         groups = needed_api_groups(tally.declarations)
         served = served_kinds(client, None if needs_kind_discovery(kind_word) or with_owners else groups)
-        needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
+        needed = kinds_needed_for_moment(
+            (kind for kind in served if kind.group in groups), tally.declarations
+        )
         tally.notes += unused_job_kind_hints(client, tally.declarations, needed)
         known = {kind.resource for kind in needed}
         further = [

@@ -81,7 +81,7 @@ def write_sources_to_log(
                 start = len(payloads)
                 payloads += observer.observe(moment.seen, now)
                 if has_changes:
-                    writers |= find_writers(moment.seen, payloads, start)
+                    writers |= find_writers(moment.seen, payloads, start, now)
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if unread:
                 limits = ReadScope(unreadable=observer.unreadable_kinds())

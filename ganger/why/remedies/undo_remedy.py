@@ -10,13 +10,12 @@ from msgspec.structs import replace
 from ganger.domain.describing.change_words import field_name
 from ganger.domain.describing.field_changes import undo_field, value_at
 from ganger.domain.describing.recoveries import is_improvement
-from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, FieldPath
+from ganger.domain.findings.changes import DELETION_MARK, SCHEDULER_CONFIGURATION, Action, Change, FieldPath
 from ganger.domain.findings.commands import kubectl, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Configure, DeleteObject, Edit, Manifest, PutObject
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
-from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.taints import (
     Taint,
     format_taint,
@@ -25,6 +24,7 @@ from ganger.domain.kube.taints import (
     parse_taint,
 )
 from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.workloads.kind_traits import traits_of
 from ganger.why.blame.last_run import job_undo_edits
 from ganger.why.blame.undoing import (
     added_pods,
@@ -42,18 +42,6 @@ from ganger.why.counterfactuals.node_labels import DESCRIBES_HARDWARE
 from ganger.why.counterfactuals.search_context import combine_remedies
 from ganger.why.remedies.new_label_values import is_new_fact, select_new_values_remedy
 
-_KINDS_THAT_SHARE_OUT: Final = (
-    "ClusterQueue",
-    "Cohort",
-    "CompositePodGroup",
-    "LocalQueue",
-    "NodePool",
-    "PodGroup",
-    "Queue",
-    "ResourceFlavor",
-    "ResourceQuota",
-)
-"""A change of any other kind, such as a LimitRange or a Namespace, may protect something."""
 _REPAIRS: Final = (Fix.REPAIR_DEVICES, Fix.REPAIR_NODE, Fix.UNCORDON, Fix.UNTAINT)
 _OTHER_WAYS: Final = (
     Fix.ADD_NODES,
@@ -189,8 +177,8 @@ def _changes_by_field(changes: Iterable[Change]) -> dict[FieldPath, list[Change]
     return by_field
 
 
-def _recreating_edit(changes: Sequence[Change]) -> PutObject:
-    manifest = manifest_without(None, changes) or {}
+def _recreating_edit(changes: Sequence[Change], today: Manifest | None = None) -> PutObject:
+    manifest = manifest_without(today, changes) or {}
     kept = ("name", "namespace", "labels", "annotations")
     manifest["metadata"] = {name: value for name, value in manifest["metadata"].items() if name in kept}
     return PutObject(manifest)
@@ -315,29 +303,59 @@ def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]
     kind, ref = changes[0].kind, changes[0].ref
     restored = manifest_without(today, changes)
     remedy = partial(Remedy, subjects=(ref.subject,))
+    traits = traits_of(kind)
+    if traits.is_reported:
+        phrase = ("repair the driver that writes ", ref, ", so that it reports what it did before")
+        return remedy(kind=Fix.UNDO, phrase=phrase, edits=_replacing_edits(today, changes))
     if restored is None:
         return remedy(kind=Fix.UNDO_PROTECTION, phrase=("delete ", ref), edits=(DeleteObject(kind, ref.key),))
-    if kind == PERSISTENT_VOLUME_CLAIM.name:  # a new claim would not get the old volume, so there is no test
-        return remedy(kind=Fix.CREATE_OBJECT, phrase=("restore ", ref, " with its data"))
-    if today is None:
-        return remedy(
-            kind=Fix.CREATE_OBJECT,
-            phrase=("create ", ref, " again as it was"),
-            edits=(_recreating_edit(changes),),
-        )
+    if today is None or value_at(today, DELETION_MARK):
+        return _remedy_for_deletion(today, changes)
     if kind == SCHEDULER_CONFIGURATION:
         words = "undo the change of the scheduler's configuration"
         return Remedy(kind=Fix.CONFIGURE, phrase=(words,), edits=(Configure(restored),))
     old_values = {path: value_at(restored, path) for path in _changes_by_field(changes)}
-    is_protection = ref.kind not in _KINDS_THAT_SHARE_OUT or any(
-        "namespaceSelector" in path for path in old_values
-    )
+    resets = join_phrases((_describe_reset(ref, path, old) for path, old in old_values.items()), ", and ")
+    if any(field_name(path).startswith(traits.immutable) for path in old_values):
+        warning = "; save its data first" if traits.has_data else ""
+        return remedy(
+            kind=Fix.UNDO_PROTECTION,
+            phrase=(*resets, f", for which it must be deleted and created again{warning}"),
+            edits=() if traits.has_data else _replacing_edits(today, changes),
+        )
+    may_be_frozen = value_at(today, ("spec", traits.frozen_by)) is not None
+    is_protection = not traits.shares_out or any("namespaceSelector" in path for path in old_values)
     return remedy(
         kind=Fix.UNDO_PROTECTION if is_protection else Fix.UNDO,
-        phrase=join_phrases((_describe_reset(ref, path, old) for path, old in old_values.items()), ", and "),
+        phrase=resets,
         edits=(_undo_edit(changes),),
-        commands=() if is_protection else _reset_commands(case, changes, old_values),
+        commands=() if is_protection or may_be_frozen else _reset_commands(case, changes, old_values),
     )
+
+
+def _remedy_for_deletion(today: Manifest | None, changes: Sequence[Change]) -> Remedy:
+    """Return the remedy for an object that is gone or Terminating. Nothing can cancel a deletion.
+
+    An object with data gets no test: a new claim would not get the old volume.
+    """
+    ref = changes[0].ref
+    remedy = partial(Remedy, kind=Fix.CREATE_OBJECT, subjects=(ref.subject,))
+    if traits_of(changes[0].kind).has_data:
+        if today is None:
+            return remedy(phrase=("restore ", ref, " with its data"))
+        return remedy(phrase=("save the data of ", ref, " before its deletion ends, and then restore it"))
+    when = "" if today is None else ", once its deletion has ended"
+    return remedy(phrase=("create ", ref, f" again as it was{when}"), edits=_replacing_edits(today, changes))
+
+
+def _replacing_edits(today: Manifest | None, changes: Sequence[Change]) -> tuple[Edit, ...]:
+    """Return the edits that put the object without `changes` in the place of today's. Each can be absent."""
+    edits: list[Edit] = []
+    if today is not None:
+        edits.append(DeleteObject(changes[0].kind, changes[0].ref.key))
+    if manifest_without(today, changes) is not None:
+        edits.append(_recreating_edit(changes, today))
+    return tuple(edits)
 
 
 def _describe_reset(ref: Ref, path: FieldPath, old: object) -> Phrase:

@@ -19,11 +19,15 @@ def run_kubectl(real, command):
 
 
 @contextmanager
-def recording(real, store):
+def recording(real, store, token="admin"):
     """Record the cluster into `store` meanwhile."""
-    config = str(real.folder / "admin.kubeconfig")
+    as_admin = (real.folder / "admin.kubeconfig").read_text()
+    config = real.folder / "recorder.kubeconfig"
+    config.write_text(as_admin.replace('"token": "admin"', f'"token": "{token}"'))
     with (real.folder / "ganger-record.log").open("wb") as notes:
-        recorder = Forked([str(GANGER), "--store", store, "record", "--kubeconfig", config], stderr=notes)
+        recorder = Forked(
+            [str(GANGER), "--store", store, "record", "--kubeconfig", str(config)], stderr=notes
+        )
     try:
         wait_until(lambda: "recording the API server" in real.notes(), "the recorder runs")
         yield
