@@ -120,6 +120,8 @@ class Blame(msgspec.Struct, frozen=True):
     operations: tuple[Operation, ...] = ()
     """The whole operations to which `changes` belong."""
     harm: BlamedHarm = BlamedHarm.CANNOT_START
+    needs_new_submission: bool = False
+    """Whether the changes have left marks on the job, which only a new submission removes."""
     is_tested: bool = True
     """False if no trial can judge `changes`. They are then what differs since the job's last good run."""
     is_harm: bool = True

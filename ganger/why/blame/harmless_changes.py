@@ -1,21 +1,23 @@
-"""Clears changes with which an equal run of the job has started. None of them is the cause."""
+"""Clears changes with which an equal run has started, or that came after the job was given up."""
 
 from collections.abc import Sequence
 
 from ganger.domain.findings.changes import Action, Change
 from ganger.domain.kube.resources import parse_amounts
+from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import top_level_job_of
 from ganger.why.blame.larger_pods import request_of
 from ganger.why.blame.last_run import start_of_last_equal_run
 from ganger.why.blame.past_runs import RunStart
 from ganger.why.case.case import Case
+from ganger.why.case.kueue.retries import deactivation_time
 
 
 def has_started_despite(case: Case, changes: Sequence[Change]) -> bool:
     """Whether an equal run has started while all of `changes` were in effect."""
     start = start_of_last_equal_run(case)
-    if start is None or not all(_comes_before(change, start) for change in changes):
+    if start is None or not all(comes_before(change, start) for change in changes):
         return False
     growths = [change for change in changes if change.action is Action.GREW]
     if not growths:
@@ -24,7 +26,13 @@ def has_started_despite(case: Case, changes: Sequence[Change]) -> bool:
     return all(_had_its_nodes(case, then, growth) for growth in growths)
 
 
-def _comes_before(change: Change, start: RunStart) -> bool:
+def follow_deactivation(case: Case, changes: Sequence[Change]) -> bool:
+    """Whether Kueue had given the job up before the first of `changes`."""
+    deactivated = deactivation_time(case)
+    return deactivated is not None and all(change.at >= deactivated + SECOND for change in changes)
+
+
+def comes_before(change: Change, start: RunStart) -> bool:
     """Whether a run met a change. A quota or a policy does not stop the Pods that exist already."""
     is_about_nodes = change.kind == "Node" or change.action is Action.GREW
     return change.position < (start.first_binding if is_about_nodes else start.first_creation)

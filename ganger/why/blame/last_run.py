@@ -63,7 +63,7 @@ _MIN_COUNT: Final = ("spec", "schedulingPolicy", "gang", "minCount")
 
 def changes_since_last_run(case: Case) -> list[Change]:
     """Return what the user wrote differently than in the job's last run that started, the oldest first."""
-    case = _case_of_whole_job(case)
+    case = case_of_whole_job(case)
     changes = list(_changes_of_job(case))
     if changes and _is_helped_by_resubmission_alone(case):
         changes = [each for each in changes if is_gang_minimum(each.fields[0])]
@@ -76,7 +76,7 @@ def changes_since_last_run(case: Case) -> list[Change]:
 
 def start_of_last_equal_run(case: Case) -> RunStart | None:
     """Return the last start of a run that its user wrote as this one; None if there was none."""
-    case = _case_of_whole_job(case)
+    case = case_of_whole_job(case)
     starts = [_last_equal_start_of_job(case)] if case.job.parts else []
     for record in _records_of_user(case):
         equal = (run for run in _last_runs_of(case, record) if _is_equal_run(case, record, run))
@@ -84,7 +84,7 @@ def start_of_last_equal_run(case: Case) -> RunStart | None:
     return None if None in starts else min(filter(None, starts), default=None)
 
 
-def _case_of_whole_job(case: Case) -> Case:
+def case_of_whole_job(case: Case) -> Case:
     """Return the Case of the job to which a Pod or group belongs."""
     if case.ref.kind not in SCHEDULED_KINDS or case.record is None:
         return case
@@ -123,7 +123,7 @@ def _change_at(event: Event, kind: str, ref: Ref, fields: tuple[FieldChange, ...
 
 
 def _changes_of_job(case: Case) -> Iterator[Change]:
-    run = _present_run(case)
+    run = present_run(case)
     if run is None or run.reader is None:
         return
     kind = run.reader.declared.name
@@ -173,7 +173,7 @@ def changes_before_next_run(case: Case) -> Iterator[Change]:
 
 def _versions_of_runs(case: Case) -> Sequence[JobVersion]:
     """Return the versions of the job and of its other runs, the oldest first."""
-    run = _present_run(case)
+    run = present_run(case)
     if run is None or run.reader is None:
         return []
     cron_job = _cron_job_of(run)
@@ -192,7 +192,7 @@ def _has_equal_sibling_started(case: Case, reader: JobReader, versions: Sequence
 
 
 def _last_equal_start_of_job(case: Case) -> RunStart | None:
-    run = _present_run(case)
+    run = present_run(case)
     if run is None or run.reader is None:
         return None
     newest_first = case.cached(_versions_of_runs)[::-1]
@@ -204,7 +204,7 @@ def _last_equal_start_of_job(case: Case) -> RunStart | None:
     return next(filter(None, (start_with_all_pods(case, run.reader, each) for each in equal)), None)
 
 
-def _present_run(case: Case) -> JobPart | None:
+def present_run(case: Case) -> JobPart | None:
     """Return the job's top object, or the newest Job of a CronJob; None if that was not read."""
     parts = case.job.parts[:1]
     if parts and parts[0].declared is _CRON_JOB:
@@ -337,7 +337,7 @@ def undo_job_changes(later: Case, changes: Sequence[Change]) -> Case | None:
     """
     if not changes:
         return later
-    later = _case_of_whole_job(later)
+    later = case_of_whole_job(later)
     undone = later.after_edits(job_undo_edits(later, changes))
     if undone is None or undone.job.wanted is None or later.job.wanted is None:
         return undone
@@ -348,7 +348,7 @@ def undo_job_changes(later: Case, changes: Sequence[Change]) -> Case | None:
 
 def job_undo_edits(case: Case, changes: Sequence[Change]) -> tuple[Edit, ...]:
     """Return the edits that submit the job again with the old values of `changes`."""
-    case = _case_of_whole_job(case)
+    case = case_of_whole_job(case)
     edits: list[Edit] = []
     of_job: list[FieldChange] = []
     for change in changes:
@@ -369,7 +369,7 @@ def job_undo_edits(case: Case, changes: Sequence[Change]) -> tuple[Edit, ...]:
 
 
 def _edits_of_job(case: Case, fields: Sequence[FieldChange]) -> Iterator[Edit]:
-    run = _present_run(case)
+    run = present_run(case)
     if run is None or run.declared is None:
         return
     of_gang = _edit_of_minimum(case, run, fields)
@@ -414,7 +414,7 @@ def _size_of(facts: JobFacts | None) -> int:
 
 def _resubmission_edits(case: Case) -> list[Edit]:
     """Return the edits that submit the job again. A service that runs only loses its waiting Pods."""
-    run = _present_run(case)
+    run = present_run(case)
     if run is None or run.reader is None:
         return []
     if run.reader.rolls_out and case.job.bound:

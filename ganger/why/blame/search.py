@@ -1,231 +1,51 @@
-"""Blame by trial: undoes changes, the newest first, until a job that cannot start could start or wait.
+"""Chooses the source of a job's blame. A source is imported only for a job that it may explain."""
 
-The trials run on the copy that the job's outlook uses. An undoing that leaves the job worse off is skipped.
-"""
+from collections.abc import Sequence
+from typing import Final
 
-from collections import Counter
-from collections.abc import Hashable, Iterable, Sequence
-from dataclasses import replace
-from typing import Final, NamedTuple
-
-from ganger.domain.describing.recoveries import without_dips
-from ganger.domain.findings.changes import Action, Blame, Change
+from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Outlook
-from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.workloads.kind_traits import traits_of
-from ganger.history.lasting_changes import namespace_concerned_by
-from ganger.why.blame.harmless_changes import has_started_despite
-from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
-from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
-from ganger.why.blame.node_circumstances import with_circumstances
-from ganger.why.blame.operations import lasting_changes, operations_of
-from ganger.why.blame.undoing import UndoneCopies
+from ganger.history.recent_versions import is_dump
 from ganger.why.case.case import Case
+from ganger.why.case.kueue.retries import case_at_next_try
+from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.counterfactuals.trials import minimal_subset
-from ganger.why.outlook.prospect import (
-    ends_of_other_jobs,
-    findings_left_for_job_alone,
-    prospect_of,
-    prospect_on,
-)
-from ganger.why.trial.trial import budget_interrupts_cel
+from ganger.why.outlook.prospect import prospect_of
 
-_MAX_TRIALS: Final = 400
-_FIRST_BATCHES: Final = 8
-"""Changes can make up for each other within a batch, so the search begins with several batches."""
-_FEW_CHANGES: Final = 4
-"""A batch of this size is split even if it makes no difference as a whole."""
 CUT_SHORT: Final = "the search ended before all changes were tested"
 
 
 def blame_of(
     case: Case, findings: Sequence[Finding], budget: SearchBudget, logged_in: Case | None = None
 ) -> Blame:
-    """Return the changes without which a job could start or wait; none unless it cannot start.
+    """Return the changes that have hurt a job.
 
     For a job that was submitted on a copy, `logged_in` is a Case of the real log, whose changes are tried.
     """
-    real = case if logged_in is None else replace(logged_in, ref=case.ref)
-    if not findings or real.forked_at is not None or prospect_of(case, findings).outlook is not Outlook.STUCK:
+    if not findings or (logged_in or case).forked_at is not None:
         return Blame()
     try:
-        logged = lasting_changes(real, budget.raise_if_stopped)
-        own = changes_before_next_run(real) if logged_in else changes_since_last_run(case)
-        changes = [change for change in (*logged.changes, *own) if _may_concern(case, change)]
-        if not changes:
-            return Blame(limits=logged.limits)
-        later = ends_of_other_jobs(case, findings[0]).last_copy_with(case.ref).case_of(case)
-        with budget_interrupts_cel(budget):
-            blamed = _BlameSearch(later, findings, changes, budget).run()
+        return _blame_for_not_starting(case, findings, budget, logged_in)
     except BudgetExhausted:
         return Blame(limits=(CUT_SHORT,))
-    if not blamed or has_started_despite(case, blamed):
-        return Blame(limits=logged.limits)
-    blamed = without_dips(blamed)
-    return with_circumstances(real, Blame(blamed, operations=operations_of(real, blamed)))
 
 
-def _may_concern(case: Case, change: Change) -> bool:
-    """Whether a change can be tested, and is of the cluster, the job's namespace, or another service."""
-    if change.action is Action.GREW:
-        return {pod.key for pod in case.job.pods}.isdisjoint(change.pods)
-    return traits_of(change.kind).is_evaluated and namespace_concerned_by(change) in ("", case.ref.namespace)
+def _blame_for_not_starting(
+    case: Case, findings: Sequence[Finding], budget: SearchBudget, logged_in: Case | None
+) -> Blame:
+    has_past = not is_dump(case.cluster, case.state)
+    tried = case_at_next_try(case) if has_past else case
+    if tried is not case:
+        findings = tried.cached(findings_of)
+    if not any(each.needs_change for each in findings):
+        return Blame()
+    outlook = prospect_of(tried, findings).outlook
+    if outlook is Outlook.STUCK:
+        from ganger.why.blame.stuck_job import blame_for_stuck_job
 
+        return blame_for_stuck_job(case, findings, budget, logged_in)
+    if outlook is Outlook.WAITING and has_past and logged_in is None:
+        from ganger.why.blame.waiting_job import blame_for_wait
 
-class _Outcome(NamedTuple):
-    """The result of a trial. `obstacles` has a size for each thing that stops the job."""
-
-    can_start: bool
-    obstacles: Counter[Hashable]
-
-
-class _BlameSearch:
-    """One search. It refers to a change by its index in `_changes`, which has the newest first."""
-
-    def __init__(
-        self, later: Case, findings: Sequence[Finding], changes: Sequence[Change], budget: SearchBudget
-    ) -> None:
-        self._findings, self._budget = findings, budget
-        self._changes = sorted(changes, key=lambda change: -change.position)
-        candidates = _changes_worth_undoing(later, self._changes)
-        self._candidates = list(candidates)
-        for index, change in candidates.items():
-            self._changes[index] = with_room_for_daemon_sets(later, change)
-        self._overwritten_by = _overwriting_changes(self._changes)
-        self._copies = UndoneCopies(later, changes)
-        self._outcomes: dict[frozenset[int], _Outcome | None] = {}
-        self._undone = frozenset[int]()
-
-    def run(self) -> tuple[Change, ...]:
-        """Return the changes to blame, the oldest first."""
-        candidates = self._candidates
-        if not candidates or self._can_start(()):
-            return ()
-        size = -(-len(candidates) // _FIRST_BATCHES)
-        for start in range(0, len(candidates), size):
-            self._undo_unless_worse(candidates[start : start + size])
-        for batch in self._undone_by_topic():
-            self._keep_if_better(batch)
-        needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
-        return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
-
-    def _undo_unless_worse(self, batch: Sequence[int]) -> None:
-        """Undo those of `batch` whose undoing does the job no harm, until it could start."""
-        before = self._outcome(self._undone)
-        if before is None or before.can_start:
-            return
-        after = self._outcome(self._undone.union(batch))
-        if after is not None and after.obstacles <= before.obstacles:
-            self._undone = self._undone.union(batch)
-        elif len(batch) > 1:
-            for half in _halves(batch):
-                self._undo_unless_worse(half)
-        elif after is not None and not after.obstacles > before.obstacles:
-            self._undone = self._undone.union(batch)  # one obstacle has gone, and shows the next
-
-    def _undone_by_topic(self) -> list[list[int]]:
-        """Group the undone changes by what they are about, such as the labels of nodes."""
-        by_topic: dict[Hashable, list[int]] = {}
-        for index in sorted(self._undone):
-            change = self._changes[index]
-            if change.action is Action.GREW:
-                continue  # it only takes room
-            part = change.fields[0].path[:2] if change.fields else change.action
-            by_topic.setdefault((change.kind, part), []).append(index)
-        return list(by_topic.values())
-
-    def _keep_if_better(self, batch: Sequence[int]) -> None:
-        """Keep the helpful changes of `batch` that were undone while other changes hid their worth."""
-        before = self._outcome(self._undone)
-        if before is None or before.can_start:
-            return
-        after = self._outcome(self._undone.difference(batch))
-        if after == before and len(batch) > _FEW_CHANGES:
-            return
-        if len(batch) > 1:
-            for half in _halves(batch):
-                self._keep_if_better(half)
-        elif after is not None and after.obstacles < before.obstacles:
-            self._undone = self._undone.difference(batch)
-
-    def _with_overwriting(self, indexes: Iterable[int]) -> frozenset[int]:
-        """Add the later changes that must be undone before those at `indexes` can be."""
-        found = set[int]()
-        for first in indexes:
-            index: int | None = first
-            while index is not None and index not in found:
-                found.add(index)
-                index = self._overwritten_by.get(index)
-        return frozenset(found)
-
-    def _can_start(self, undone: Iterable[int]) -> bool:
-        outcome = self._outcome(undone)
-        return outcome is not None and outcome.can_start
-
-    def _outcome(self, undone: Iterable[int]) -> _Outcome | None:
-        """Return how the job fares without some changes; None if they cannot be undone together."""
-        indexes = self._with_overwriting(undone)
-        if indexes not in self._outcomes:
-            self._budget.raise_if_stopped()
-            if len(self._outcomes) >= _MAX_TRIALS:
-                raise BudgetExhausted
-            case = self._copies.case_without([self._changes[index] for index in sorted(indexes)])
-            self._outcomes[indexes] = None if case is None else _outcome_of(case, self._findings)
-        return self._outcomes[indexes]
-
-
-def _changes_worth_undoing(later: Case, newest_first: Sequence[Change]) -> dict[int, Change]:
-    """Return the candidates by their indexes. The job could not start without its namespace."""
-    of_nodes = [change for change in reversed(newest_first) if change.kind == "Node"]
-    chosen = {change.identity: change for change in node_changes_worth_undoing(later, of_nodes)}
-    candidates = {}
-    for index, change in enumerate(newest_first):
-        if change.identity in chosen:
-            candidates[index] = chosen[change.identity]
-        elif change.kind != "Node" and (change.kind, change.action) != ("Namespace", Action.CREATED):
-            candidates[index] = change
-    return candidates
-
-
-def _halves(batch: Sequence[int]) -> tuple[Sequence[int], Sequence[int]]:
-    middle = len(batch) // 2
-    return batch[:middle], batch[middle:]
-
-
-def _overwriting_changes(newest_first: Sequence[Change]) -> dict[int, int]:
-    """Map the index of an update to that of the field's next change, or else of the object's deletion."""
-    latest: dict[Hashable, int] = {}
-    overwritten_by = {}
-    for index, change in enumerate(newest_first):
-        whole_object = change.kind, change.ref
-        if change.action is Action.DELETED:
-            latest[whole_object] = index
-        elif change.action is Action.UPDATED or change.enlarges_pods:
-            field = whole_object, change.fields[0].path
-            if (later := latest.get(field, latest.get(whole_object))) is not None:
-                overwritten_by[index] = later
-            latest[field] = index
-    return overwritten_by
-
-
-def _outcome_of(case: Case, before: Sequence[Finding]) -> _Outcome:
-    obstacles = Counter[Hashable]()
-    for finding in findings_left_for_job_alone(case, before):
-        if finding.needs_change:
-            obstacles |= _obstacles_in(finding)
-    can_start = not obstacles and prospect_on(case, before).outlook is Outlook.WAITING
-    return _Outcome(can_start, obstacles)
-
-
-def _obstacles_in(finding: Finding) -> Counter[Hashable]:
-    """Return how much the job lacks by `finding`; 1 for a cause that has no figures."""
-    shortage = finding.shortage
-    lacking = Counter[Hashable]()
-    if isinstance(shortage, QuotaShortage):
-        for quota in shortage.rows:
-            lacking[quota.owner, quota.flavor, quota.resource] = quota.needed - min(quota.room.values())
-    elif shortage is not None:
-        for row in shortage.rows:
-            lacking[tuple(row.parts), row.unit] += row.needed - min(row.room.values())
-    return +lacking or Counter([finding.code])
+        return blame_for_wait(case, findings, budget)
+    return Blame()

@@ -71,6 +71,16 @@ def case_once_submitted(case: Case) -> Case:
     return _case_after(case, created.steps[-1])
 
 
+def case_with_claims_retried(case: Case) -> Case:
+    """Return the Case of a copy after the job's claims have noticed their new StorageClass, if any."""
+    real = (case.original or case).state
+    if case.state.volumes.classes.keys() <= real.volumes.classes.keys():
+        return case
+    from ganger.why.trial.retried_claims import events_of_retry
+
+    return _case_after(case, list(events_of_retry(real, case.trial(), case.job.pending)))
+
+
 def unexplained_kueue_refusals(after: Case, before: Sequence[Finding]) -> list[Finding]:
     """Return Kueue's refusal of the job's old Workload, if the model lacks its reason. It may come again."""
     if after.original is None or not after.is_job_edited or stored_workload_manifest(after) is not None:

@@ -28,7 +28,11 @@ from ganger.why.checks.awaited.stalled_jobs import describe_job_time_limit, diag
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import enough_pods_are_bound
-from ganger.why.checks.submitted_job import case_once_submitted, unexplained_kueue_refusals
+from ganger.why.checks.submitted_job import (
+    case_once_submitted,
+    case_with_claims_retried,
+    unexplained_kueue_refusals,
+)
 from ganger.why.outlook.later_copies import (
     LaterCopy,
     copy_after_running_jobs,
@@ -185,7 +189,7 @@ def findings_left_for_job_alone(after: Case, before: Sequence[Finding]) -> list[
 
 
 def findings_left(after: Case, before: Sequence[Finding]) -> list[Finding]:
-    submitted = case_once_submitted(after)
+    submitted = case_once_submitted(case_with_claims_retried(after))
     left = [*unexplained_kueue_refusals(after, before), *findings_of(submitted)]
     if submitted.job.missing:
         return [each for each in left if each.code != Code.SCHEDULING_MINIMUM]

@@ -10,6 +10,7 @@ from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.case.planned_pods import is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -32,10 +33,17 @@ def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budge
         only_lacks_room = all(each.is_contention for each in left if each.needs_change)
         if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == Fix.WAIT_FOR_JOBS:
             return replace(remedy, then_waits=False)
-        is_repair = prospect_of(case, findings).needs_repair and _starts_after_other_jobs(
+        is_repair = needs_repair_at_next_try(case, findings) and _starts_after_other_jobs(
             case, findings, remedy, after
         )
         return replace(remedy, then_waits=is_repair)
+
+
+def needs_repair_at_next_try(case: Case, findings: Sequence[Finding]) -> bool:
+    """Whether waiting does not help the job, even once Kueue tries it again."""
+    tried = case_at_next_try(case)
+    findings = findings if tried is case else tried.cached(findings_of)
+    return bool(findings) and prospect_of(tried, findings).needs_repair
 
 
 def _starts_after_other_jobs(case: Case, findings: Sequence[Finding], remedy: Remedy, after: Case) -> bool:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.changes import Blame
+from ganger.domain.findings.changes import Blame, BlamedHarm
 from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.harm import ranked_remedies
@@ -25,6 +25,7 @@ from ganger.domain.workloads.controllers.scale_up import autoscaler_of
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.store.skipped_damage import dropped_at_damage
+from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
@@ -32,9 +33,11 @@ from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudg
 from ganger.why.outlook.later_copies import users_of_nodes
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.remedies.faulty_nodes import with_repairs_first
+from ganger.why.remedies.further_steps import with_new_submission, with_reactivation
 from ganger.why.remedies.judging import (
     case_after_other_jobs,
     case_of_promise,
+    needs_repair_at_next_try,
     verify_against_other_stages,
     verify_remedy,
 )
@@ -141,6 +144,9 @@ class _RemedyTests:
         with self._skip_search_on_failure("needless parts of the changes"):
             verify = partial(verify_remedy, self._case, self._findings, budget=self._budget)
             findings = without_needless_parts(self._case, findings, known, verify)
+        findings = [
+            replace(each, remedies=tuple(map(self._reactivating, each.remedies))) for each in findings
+        ]
         is_at_zero = not self._case.state.node_records and autoscaler_of(self._case.state)
         lacks_nodes = _was_no_node_read(self._case)
         has_autoscaler_answer = any(
@@ -150,12 +156,9 @@ class _RemedyTests:
         if is_at_zero or lacks_nodes or has_autoscaler_answer:
             findings = list(map(_without_added_nodes, findings))
         blame = Blame()
-        if self._needs_repair:
-            with self._skip_search_on_failure("changes to undo"):
-                from ganger.why.blame.search import blame_of
-
-                blame = known_blame or blame_of(self._case, self._findings, self._budget)
-                findings = self._with_undo_remedy(findings, blame)
+        with self._skip_search_on_failure("changes to undo"):
+            blame = known_blame or blame_of(self._case, self._findings, self._budget)
+            findings = self._with_undo_remedy(findings, blame)
         findings = [
             replace(each, remedies=tuple(self._with_effects_and_rivals(each.remedies))) for each in findings
         ]
@@ -174,14 +177,24 @@ class _RemedyTests:
 
     def _with_undo_remedy(self, findings: list[Finding], blame: Blame) -> list[Finding]:
         """Add the remedy that undoes the blamed changes. It is tested even if the budget is spent."""
-        if not blame.changes:
+        if not blame.changes or blame.harm is BlamedHarm.PREEMPTED:
             return findings
         from ganger.why.remedies.undo_remedy import with_remedies_for_changes
 
         def verify(remedy: Remedy) -> Remedy:
-            return verify_remedy(self._case, self._findings, remedy, SearchBudget(1))
+            if blame.needs_new_submission:
+                remedy = with_new_submission(self._case, remedy)
+            tested = verify_remedy(self._case, self._findings, remedy, SearchBudget(1))
+            whole = with_reactivation(self._case, self._findings, tested)
+            return (
+                tested if whole is None else verify_remedy(self._case, self._findings, whole, SearchBudget(1))
+            )
 
         return with_remedies_for_changes(self._case, findings, blame.changes, verify)
+
+    def _reactivating(self, tested: Remedy) -> Remedy:
+        whole = with_reactivation(self._case, self._findings, tested)
+        return tested if whole is None else self._verify_if_needed(whole)
 
     @contextmanager
     def _skip_search_on_failure(self, name: str) -> Iterator[None]:
@@ -366,7 +379,7 @@ def _needs_repair(case: Case, findings: Sequence[Finding]) -> bool:
     if not (findings and case.level):
         return False
     prospect = prospect_of(case, findings)
-    return prospect.needs_repair or (
+    return needs_repair_at_next_try(case, findings) or (
         prospect.outlook is Outlook.UNKNOWN and any(each.never for each in findings)
     )
 

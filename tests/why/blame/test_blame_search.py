@@ -11,7 +11,7 @@ import pytest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.testing.manifests import GPU
-from ganger.why.blame import search
+from ganger.why.blame import undo_search
 from ganger.why.question import search_budget, why_job
 from support.objects.job_objects import owned
 from support.questions.creating import spec_of, thing
@@ -141,7 +141,7 @@ def test_lowering_a_protection_does_not_lead(ask):
 
 
 def test_search_that_is_cut_short_says_so(ask, monkeypatch):
-    monkeypatch.setattr(search, "_MAX_TRIALS", 1)
+    monkeypatch.setattr(undo_search, "_MAX_TRIALS", 1)
     answer = ask(*POOL, node("n2", pool="serving"))
     assert blamed(answer) == []
     assert answer.changes_limits == ("the search ended before all changes were tested",)

@@ -81,6 +81,11 @@ def _against_queue_eviction(case: Case, stop: Stop) -> Remedy:
         return _cure(
             Fix.CONFIGURE, "let its Pods get ready sooner, or raise waitForPodsReady.timeout of Kueue"
         )
+    if stop.detail == "RequeuingLimitExceeded":
+        text = (
+            "raise waitForPodsReady.requeuingStrategy.backoffLimitCount of Kueue, so that it tries for longer"
+        )
+        return _cure(Fix.CONFIGURE, text)
     return _against_eviction(case, stop)
 
 

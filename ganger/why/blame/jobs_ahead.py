@@ -1,0 +1,160 @@
+"""Serves the jobs that are ahead of a waiting job, on a copy on which some changes are undone.
+
+The job keeps its real place among them, even if the copy has submitted it anew.
+"""
+
+from collections.abc import Hashable, Sequence
+from functools import partial
+from itertools import takewhile
+from typing import TYPE_CHECKING
+
+from msgspec import structs
+
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Finding, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.asks import demand_of
+from ganger.domain.state.queue import Entity
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.planned_pods import plan_job_with_all_pods
+from ganger.why.checks.runner import findings_of
+from ganger.why.counterfactuals.rivals import needs_only_resources
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.outlook.competing_jobs import competitors_in_gang_queue, scheduling_order_key
+from ganger.why.trial.trial import Trial
+
+if TYPE_CHECKING:
+    from ganger.why.case.kueue.queued_workload import QueuedWorkload
+
+
+def case_after_jobs_ahead(present: Case, cause: Finding, undone: Case, budget: SearchBudget) -> Case | None:
+    """Return `undone` after the jobs ahead took what they can get. None if the job does not get its turn."""
+    queued = queued_workload(undone)
+    if queued is None or queued.has_reservation:
+        admitted: Sequence[Ref] | None = _jobs_ahead_for_quota(present, cause)
+    else:
+        admitted = _jobs_admitted_before(queued_workload(present) or queued, queued)
+    if admitted is None or (trial := _after_pods_ahead(present, undone, budget)) is None:
+        return None
+    for job in admitted:
+        budget.raise_if_stopped()
+        trial = _after_start_of(undone.in_trial_state(trial).for_other_job(job)) or trial
+    return undone if trial.state is undone.state else undone.in_trial_state(trial)
+
+
+def _jobs_admitted_before(real: "QueuedWorkload", undone: "QueuedWorkload") -> list[Ref] | None:
+    """Return the jobs that Kueue admits before this job; None if it does not admit this job."""
+    from ganger.domain.quota.cycles import run_until_settled
+
+    old = real.workload
+    own = structs.replace(undone.workload, created_us=old.created_us, requeued_us=old.requeued_us)
+    workloads = {**undone.objects.workloads, own.key: own}
+    if own.priority != old.priority:
+        for key in _waiting_in_same_class(real):
+            if key in workloads:
+                workloads[key] = structs.replace(workloads[key], priority=own.priority)
+    settled = run_until_settled(
+        structs.replace(undone.objects, workloads=workloads), undone.topology_room.fits
+    )
+    keys = list(settled.admitted)
+    if own.key not in keys:
+        return None
+    return [real.job_of(key) for key in keys[: keys.index(own.key)]]
+
+
+def _waiting_in_same_class(real: "QueuedWorkload") -> list[str]:
+    """Return the Workloads that would have got the job's other priority, too."""
+    from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+
+    stored = kueue_reading(real.case.state).stored
+    if (own := stored.get(real.workload.key)) is None:
+        return []
+    waiting = (each for each in stored.values() if each.workload.reservation is None)
+    return [each.workload.key for each in waiting if each.priority_class == own.priority_class]
+
+
+def _jobs_ahead_for_quota(present: Case, cause: Finding) -> Sequence[Ref]:
+    """Return the jobs ahead in a Queue of Volcano or KAI. A ResourceQuota has no order, so age decides."""
+    if cause.code == Code.QUEUE_OVER_LIMIT:
+        competing = present.cached(competitors_in_gang_queue)
+        return () if competing is None else competing.ahead
+    if cause.code != Code.CREATION_QUOTA_EXCEEDED:
+        return ()
+    from ganger.why.checks.creation.quota_usage import other_jobs_creating_pods
+
+    jobs = [*present.cached(other_jobs_creating_pods), present.ref]
+    jobs.sort(key=lambda job: (_creation_time(present.for_other_job(job)), job))
+    return jobs[: jobs.index(present.ref)]
+
+
+def _creation_time(case: Case) -> str:
+    manifests = (part.manifest for part in case.job.parts if part.manifest)
+    return max((each["metadata"].get("creationTimestamp", "") for each in manifests), default="")
+
+
+def _after_pods_ahead(present: Case, undone: Case, budget: SearchBudget) -> Trial | None:
+    """Let the scheduler try the Pods and gangs ahead. None if the job would only pass its own equals."""
+    trial = undone.trial()
+    if (planned := plan_job_with_all_pods(undone).entity) is None:
+        return trial
+    real = None if present.unit is None else present.unit.entity
+    is_raised = real is not None and planned.priority > real.priority
+    refused = set[Hashable]()
+    for ahead in present.cached(_entities_ahead):
+        budget.raise_if_stopped()
+        is_equal = real is not None and ahead.priority == real.priority
+        entity = trial.state.queue.entities.get(ahead.name)
+        if entity is None or entity.gate is not None or (ahead.priority < planned.priority and not is_equal):
+            continue
+        likeness = _likeness_of(trial, entity)
+        if likeness in refused or _schedule(trial, entity):
+            continue
+        if is_raised and is_equal:
+            return None
+        refused.add(likeness)
+    return trial
+
+
+def _entities_ahead(present: Case) -> list[Entity]:
+    """Return the Pods and gangs of other jobs in the scheduler's order, up to the job if it is among them."""
+    state = present.state
+    own = {state.entity_name(pod) for pod in present.job.pending}
+    waiting = (each for each in state.queue.entities.values() if each.gate is None)
+    in_order = present.cached_for_all_jobs(
+        lambda _: sorted(waiting, key=partial(scheduling_order_key, present)), _entities_ahead
+    )
+    return list(takewhile(lambda each: each.name not in own, in_order))
+
+
+def _likeness_of(trial: Trial, entity: Entity) -> Hashable:
+    """Return a key that is equal for the Pods and gangs of which none fits if the first does not."""
+    state = trial.state
+    pods = list(state.pending_pods_of(entity))
+    demand = demand_of(state, entity)
+    if demand is None or state.has_claims(pods) or not all(needs_only_resources(state, pod) for pod in pods):
+        return entity.name
+    return demand, frozenset(pod.spec.preemption_policy for pod in pods)
+
+
+def _after_start_of(other: Case) -> Trial | None:
+    """Return a copy on which a job has its Pods, on nodes if they fit; None if it gets no Pods."""
+    early = (each for each in findings_of(other) if each.stage is not Stage.SCHEDULING)
+    if queued_workload(other) is None and any(each.needs_change for each in early):
+        return None
+    plan = plan_job_with_all_pods(other)
+    if plan.entity is None or plan.entity.gate is not None:
+        return None
+    trial = plan.trial.fork()
+    _schedule(trial, plan.entity)
+    return trial
+
+
+def _schedule(trial: Trial, entity: Entity) -> bool:
+    """Apply the scheduler's decision, with any victims gone at once. Return whether Pods got nodes."""
+    decision = trial.decide(entity)
+    if victims := decision.attempt.victims:
+        trial.remove_pods([trial.state.pods[key] for key in victims])
+        decision = trial.decide(trial.state.queue.entities[entity.name])
+    trial.apply_events(decision.payloads)
+    return bool(decision.bindings)

@@ -1,0 +1,262 @@
+"""Blame by trial: undoes changes, the newest first, until the job passes a judge.
+
+An undoing that leaves the job worse off is skipped.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from typing import Final, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
+
+from ganger.domain.describing.recoveries import without_dips
+from ganger.domain.findings.changes import Action, Blame, Change
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Finding, Outlook, Stage
+from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.domain.workloads.kind_traits import traits_of
+from ganger.history.lasting_changes import namespace_concerned_by
+from ganger.why.blame.new_submission import case_submitted_anew
+from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
+from ganger.why.blame.node_circumstances import with_circumstances
+from ganger.why.blame.operations import operations_of
+from ganger.why.blame.undoing import OBJECT_ACTIONS, UndoneCopies
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.counterfactuals.trials import minimal_subset
+from ganger.why.outlook.prospect import (
+    findings_left_for_job_alone,
+    prospect_on,
+)
+from ganger.why.trial.trial import budget_interrupts_cel
+
+_MAX_TRIALS: Final = 400
+_FIRST_BATCHES: Final = 8
+"""Changes can make up for each other within a batch, so the search begins with several batches."""
+_FEW_CHANGES: Final = 4
+"""A batch of this size is split even if it makes no difference as a whole."""
+_STILL_WAITING: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_PREEMPTION_PAUSED)
+
+
+class Outcome(NamedTuple):
+    """The result of a trial. `obstacles` has a size for each thing that stops the job, at one of `stages`."""
+
+    can_start: bool
+    obstacles: Counter[Hashable]
+    stages: frozenset[Stage] = frozenset()
+
+
+Judge: TypeAlias = Callable[[Case], Outcome | None]
+"""Returns how the job fares on a copy; None if it cannot be judged there."""
+
+
+def search_changes(
+    base: Case,
+    changes: Sequence[Change],
+    judge: Judge,
+    budget: SearchBudget,
+    may_blame: Callable[[Change], bool] = lambda _: True,
+) -> Blame:
+    """Return the changes without which the job passes `judge` on `base`. Raises BudgetExhausted.
+
+    The job is first tried as it stands, since then the undoing alone is a remedy, and then as a new
+    submission. That must meet the same trouble: a new quota does not explain why an image cannot be pulled.
+    """
+
+    def judge_anew(case: Case) -> Outcome | None:
+        anew = case_submitted_anew(case)
+        return None if anew is None else judge(anew)
+
+    with budget_interrupts_cel(budget):
+        as_it_stands = _BlameSearch(base, judge, changes, budget, may_blame)
+        if blamed := as_it_stands.run():
+            return Blame(blamed)
+        if base.is_job_edited or not any(map(_may_leave_marks, filter(may_blame, changes))):
+            return Blame()
+        anew = _BlameSearch(base, judge_anew, changes, budget, may_blame)
+        if not as_it_stands.blocked_stages() <= anew.blocked_stages():
+            return Blame()
+        blamed = anew.run()
+    return Blame(blamed, needs_new_submission=True) if any(map(_may_leave_marks, blamed)) else Blame()
+
+
+def _may_leave_marks(change: Change) -> bool:
+    """Whether a change can be written into a job or its Pods. Nodes and services only give or take room."""
+    return change.kind != "Node" and change.action in OBJECT_ACTIONS
+
+
+def with_operations(case: Case, blame: Blame) -> Blame:
+    """Return the result of a search as it is shown: without dips, and with the whole operations."""
+    blamed = without_dips(blame.changes)
+    return with_circumstances(case, replace(blame, changes=blamed, operations=operations_of(case, blamed)))
+
+
+def may_concern(case: Case, change: Change) -> bool:
+    """Whether a change can be tested, and is of the cluster, the job's namespace, or another service."""
+    if change.action is Action.GREW:
+        return {pod.key for pod in case.job.pods}.isdisjoint(change.pods)
+    return traits_of(change.kind).is_evaluated and namespace_concerned_by(change) in ("", case.ref.namespace)
+
+
+class _BlameSearch:
+    """One search. It refers to a change by its index in `_changes`, which has the newest first."""
+
+    def __init__(
+        self,
+        base: Case,
+        judge: Judge,
+        changes: Sequence[Change],
+        budget: SearchBudget,
+        may_blame: Callable[[Change], bool],
+    ) -> None:
+        self._judge = judge
+        self._budget = budget
+        self._changes = sorted(changes, key=lambda change: -change.position)
+        candidates = _changes_worth_undoing(base, self._changes)
+        self._candidates = [index for index, change in candidates.items() if may_blame(change)]
+        for index, change in candidates.items():
+            self._changes[index] = with_room_for_daemon_sets(base, change)
+        self._overwritten_by = _overwriting_changes(self._changes)
+        self._copies = UndoneCopies(base, changes)
+        self._outcomes: dict[frozenset[int], Outcome | None] = {}
+        self._undone = frozenset[int]()
+
+    def blocked_stages(self) -> frozenset[Stage]:
+        """Return the stages that stop the job while no change is undone."""
+        outcome = self._outcome(())
+        return frozenset() if outcome is None else outcome.stages
+
+    def run(self) -> tuple[Change, ...]:
+        """Return the changes to blame, the oldest first."""
+        candidates = self._candidates
+        if not candidates or self._can_start(()):
+            return ()
+        size = -(-len(candidates) // _FIRST_BATCHES)
+        for start in range(0, len(candidates), size):
+            self._undo_unless_worse(candidates[start : start + size])
+        for batch in self._undone_by_topic():
+            self._keep_if_better(batch)
+        needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
+        return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
+
+    def _undo_unless_worse(self, batch: Sequence[int]) -> None:
+        """Undo those of `batch` whose undoing does the job no harm, until it could start."""
+        before = self._outcome(self._undone)
+        if before is None or before.can_start:
+            return
+        after = self._outcome(self._undone.union(batch))
+        if after is not None and after.obstacles <= before.obstacles:
+            self._undone = self._undone.union(batch)
+        elif len(batch) > 1:
+            for half in _halves(batch):
+                self._undo_unless_worse(half)
+        elif after is not None and not after.obstacles > before.obstacles:
+            self._undone = self._undone.union(batch)  # one obstacle has gone, and shows the next
+
+    def _undone_by_topic(self) -> list[list[int]]:
+        """Group the undone changes by what they are about, such as the labels of nodes."""
+        by_topic: dict[Hashable, list[int]] = {}
+        for index in sorted(self._undone):
+            change = self._changes[index]
+            if change.action is Action.GREW:
+                continue  # it only takes room
+            part = change.fields[0].path[:2] if change.fields else change.action
+            by_topic.setdefault((change.kind, part), []).append(index)
+        return list(by_topic.values())
+
+    def _keep_if_better(self, batch: Sequence[int]) -> None:
+        """Keep the helpful changes of `batch` that were undone while other changes hid their worth."""
+        before = self._outcome(self._undone)
+        if before is None or before.can_start:
+            return
+        after = self._outcome(self._undone.difference(batch))
+        if after == before and len(batch) > _FEW_CHANGES:
+            return
+        if len(batch) > 1:
+            for half in _halves(batch):
+                self._keep_if_better(half)
+        elif after is not None and after.obstacles < before.obstacles:
+            self._undone = self._undone.difference(batch)
+
+    def _with_overwriting(self, indexes: Iterable[int]) -> frozenset[int]:
+        """Add the later changes that must be undone before those at `indexes` can be."""
+        found = set[int]()
+        for first in indexes:
+            index: int | None = first
+            while index is not None and index not in found:
+                found.add(index)
+                index = self._overwritten_by.get(index)
+        return frozenset(found)
+
+    def _can_start(self, undone: Iterable[int]) -> bool:
+        outcome = self._outcome(undone)
+        return outcome is not None and outcome.can_start
+
+    def _outcome(self, undone: Iterable[int]) -> Outcome | None:
+        """Return how the job fares without some changes; None if they cannot be undone together."""
+        indexes = self._with_overwriting(undone)
+        if indexes not in self._outcomes:
+            self._budget.raise_if_stopped()
+            if len(self._outcomes) >= _MAX_TRIALS:
+                raise BudgetExhausted
+            case = self._copies.case_without([self._changes[index] for index in sorted(indexes)])
+            self._outcomes[indexes] = None if case is None else self._judge(case)
+        return self._outcomes[indexes]
+
+
+def _changes_worth_undoing(base: Case, newest_first: Sequence[Change]) -> dict[int, Change]:
+    """Return the candidates by their indexes. The job could not start without its namespace."""
+    of_nodes = [change for change in reversed(newest_first) if change.kind == "Node"]
+    chosen = {change.identity: change for change in node_changes_worth_undoing(base, of_nodes)}
+    candidates = {}
+    for index, change in enumerate(newest_first):
+        if change.identity in chosen:
+            candidates[index] = chosen[change.identity]
+        elif change.kind != "Node" and (change.kind, change.action) != ("Namespace", Action.CREATED):
+            candidates[index] = change
+    return candidates
+
+
+def _halves(batch: Sequence[int]) -> tuple[Sequence[int], Sequence[int]]:
+    middle = len(batch) // 2
+    return batch[:middle], batch[middle:]
+
+
+def _overwriting_changes(newest_first: Sequence[Change]) -> dict[int, int]:
+    """Map the index of an update to that of the field's next change, or else of the object's deletion."""
+    latest: dict[Hashable, int] = {}
+    overwritten_by = {}
+    for index, change in enumerate(newest_first):
+        whole_object = change.kind, change.ref
+        if change.action is Action.DELETED:
+            latest[whole_object] = index
+        elif change.action is Action.UPDATED or change.enlarges_pods:
+            field = whole_object, change.fields[0].path
+            if (later := latest.get(field, latest.get(whole_object))) is not None:
+                overwritten_by[index] = later
+            latest[field] = index
+    return overwritten_by
+
+
+def outcome_alone(case: Case, before: Sequence[Finding], *, at_once: bool = False) -> Outcome:
+    """Judge a job on a copy as if no other job waited. With `at_once`, a node that is coming is too late."""
+    left = findings_left_for_job_alone(case, before)
+    causes = [each for each in left if each.needs_change or (at_once and each.code in _STILL_WAITING)]
+    obstacles = Counter[Hashable]()
+    for cause in causes:
+        obstacles |= _obstacles_in(cause)
+    can_start = not obstacles and prospect_on(case, before).outlook is Outlook.WAITING
+    return Outcome(can_start, obstacles, frozenset(each.stage for each in causes))
+
+
+def _obstacles_in(finding: Finding) -> Counter[Hashable]:
+    """Return how much the job lacks by `finding`; 1 for a cause that has no figures."""
+    shortage = finding.shortage
+    lacking = Counter[Hashable]()
+    if isinstance(shortage, QuotaShortage):
+        for quota in shortage.rows:
+            lacking[quota.owner, quota.flavor, quota.resource] = quota.needed - min(quota.room.values())
+    elif shortage is not None:
+        for row in shortage.rows:
+            lacking[tuple(row.parts), row.unit] += row.needed - min(row.room.values())
+    return +lacking or Counter([finding.code])
