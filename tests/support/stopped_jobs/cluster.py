@@ -41,12 +41,15 @@ class PlayedCluster:
         self.random = random
         self.now = START_S
         self._clock = VirtualClock(self.now * SECOND)
-        self._writer = RecordWriter(Cluster.open(store, "default", clock=self._clock), "uid-cluster")
+        self._writer = self._open_writer(store)
         self._objects = {}
         self._unwritten = []
         self.nodes = {}
         for _ in range(node_count):
             self.add_node()
+
+    def _open_writer(self, store):
+        return RecordWriter(Cluster.open(store, "default", clock=self._clock), "uid-cluster")
 
     def wait(self, seconds):
         """Record the changes so far, and let time pass. Old Events expire."""

@@ -26,14 +26,15 @@ def main():
     failed = []
     for seed in seeds:
         with TemporaryDirectory() as folder:
-            drawn = draw_round(seed, Path(folder))
+            drawn = draw_round(seed)
+            record = Path(folder, "record.db")
             harms_by_kind[kind_of(drawn.change.manifest)].append(harms_of(drawn, drawn.change))
-            if faults := disagreements(drawn):
+            if faults := disagreements(drawn, record):
                 failed.append(seed)
                 print(f"seed {seed}, job/{drawn.played.job}: {drawn}", *faults, sep="\n  ", flush=True)
                 if options.keep:
                     options.keep.mkdir(parents=True, exist_ok=True)
-                    copyfile(drawn.played.store, options.keep / f"{seed}.db")
+                    copyfile(record, options.keep / f"{seed}.db")
     _print_harmful_shares(harms_by_kind)
     print(f"{len(failed)} of {len(seeds)} rounds failed:", *failed)
     return 1 if failed else 0

@@ -3,15 +3,15 @@
 from random import Random
 
 from ganger.domain.errors import Invalid, Refused
-from ganger.domain.kube.kinds import EVENT, KINDS
+from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import KindListed, PodEvicted
-from ganger.domain.workloads.needed_kinds import listed_kind_name
+from ganger.domain.log.events import PodEvicted
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.object_views import as_api_object, records_of
 from support.running.record_writing import seen
 from support.stopped_jobs.cluster import PlayedCluster, name_of, timestamp, uid_of
-from support.twins.samples import RECORDED_KINDS, copy_of, key_of, kind_of
+from support.twins.record import MemoryRecord
+from support.twins.samples import copy_of, key_of, kind_of
 
 _SIMULATED = {each.qualified_name for each in KINDS}
 
@@ -35,29 +35,20 @@ class _WatchedSimulator(MemoryCluster):
 class TwinCluster(PlayedCluster):
     """`on_preemption` is called with each Pod that the scheduler preempts."""
 
-    def __init__(self, store, on_preemption):
-        super().__init__(store, Random(0), node_count=0)
+    def __init__(self, on_preemption):
+        super().__init__(None, Random(0), node_count=0)
         self._on_preemption = on_preemption
         self._revisions = {}
-        self._recorded_writes = 0
         self.simulator = _WatchedSimulator(self._watch)
         self.simulator.now = self.now * SECOND
-        names = (listed_kind_name(each.group, each.name) for each in (*RECORDED_KINDS, EVENT))
-        self._writer.write([], {}, [KindListed(kind=name) for name in names if name])
 
-    def recorded(self):
-        """Return the Cluster of the record, with all changes so far."""
+    def _open_writer(self, _store):
+        return MemoryRecord(self._clock)
+
+    def record(self):
+        """Return the record, with all changes so far."""
         self._record_changes()
-        return self._writer._cluster
-
-    @property
-    def writes(self):
-        return self._recorded_writes + len(self._unwritten)
-
-    def _record_changes(self):
-        if self._unwritten:
-            self._recorded_writes = self.writes
-            super()._record_changes()
+        return self._writer
 
     def wait(self, seconds):
         super().wait(seconds)
@@ -145,7 +136,7 @@ class TwinCluster(PlayedCluster):
                 if gone.pop(record.uid, None) != record.revision:
                     self._show(as_api_object(record, self.simulator.manifest_at(record.manifest)))
         for uid in gone:
-            self.remove(self._objects[uid])
+            self._show_removal(self._objects[uid])
         for each in payloads:
             if isinstance(each, PodEvicted):
                 self._report_preemption(each)
@@ -157,6 +148,14 @@ class TwinCluster(PlayedCluster):
             self._add_container_status(manifest, old)
         self._objects[uid_of(manifest)] = manifest
         self._unwritten.append(seen(manifest, "MODIFIED" if old else "ADDED"))
+
+    def _show_removal(self, manifest):
+        node = manifest["kind"] == "Pod" and manifest["spec"].get("nodeName")
+        if node and not self.get("Node", node) and manifest["status"]["phase"] == "Running":
+            message = "PodGC: node no longer exists"
+            self.stage_condition(manifest, "DisruptionTarget", True, "DeletionByPodGC", message)
+            self.update(manifest, status={"phase": "Failed"})
+        self.remove(manifest)
 
     def _add_container_status(self, pod, old):
         """Add what a real kubelet reports, and keep the conditions that the simulator does not know."""

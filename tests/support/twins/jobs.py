@@ -1,8 +1,10 @@
-"""The Job controller, for one run of a Job whose Pods all need each other."""
+"""The Job controller, for one run of a Job with its gang."""
 
 from ganger.domain.errors import Refused
+from ganger.testing.manifests import group
 from support.objects.job_objects import owned
 from support.stopped_jobs.cluster import name_of, timestamp, uid_of
+from support.twins.changes import Change
 from support.twins.cluster import Unplayable
 from support.twins.pod_admission import create_pod
 from support.twins.samples import copy_of, merged
@@ -21,6 +23,7 @@ class Run:
         self.template = spec["template"]
         self.namespace = manifest["metadata"]["namespace"]
         self.queue = manifest["metadata"]["labels"].get(QUEUE_LABEL)
+        self.gang = self._create_gang()
         self.job = cluster.apply(merged(manifest, {"spec": {"suspend": bool(self.queue)}}))
         self.workload = None
         self.was_preempted = False
@@ -30,6 +33,17 @@ class Run:
             self.suspend()
         else:
             cluster.update(self.job, status={"startTime": timestamp(cluster.now)})
+
+    def _create_gang(self):
+        spec = self.template["spec"]
+        if "schedulingGroup" not in spec:
+            return None
+        name = spec["schedulingGroup"]["podGroupName"]
+        if self.cluster.get("PodGroup", f"{self.namespace}/{name}"):
+            raise Unplayable("two jobs share a gang")
+        gang = group(name, self.size, namespace=self.namespace, priorityClassName=spec["priorityClassName"])
+        self.cluster.make(Change(None, gang, "created"))
+        return gang
 
     def owns(self, pod):
         return pod["metadata"]["ownerReferences"][0]["uid"] == uid_of(self.job)
@@ -43,8 +57,17 @@ class Run:
         return [each for each in self.pods if is_active(each) and "deletionTimestamp" not in each["metadata"]]
 
     @property
+    def running_pods(self):
+        return [each for each in self.live_pods if each["status"]["phase"] == "Running"]
+
+    @property
     def is_running(self):
-        return sum(each["status"]["phase"] == "Running" for each in self.live_pods) == self.size
+        return len(self.running_pods) == self.size
+
+    @property
+    def makes_progress(self):
+        """Without a gang, the Pods can run in turn."""
+        return self.is_running if self.gang else bool(self.running_pods)
 
     def create_pods(self):
         try:
@@ -87,5 +110,5 @@ class Run:
             self.cluster.set_condition(self.workload, "Finished", True, "Succeeded", message)
 
     def delete(self):
-        for each in filter(None, (self.job, self.workload, *self.pods)):
+        for each in filter(None, (self.job, self.workload, *self.pods, self.gang)):
             self.cluster.delete(each)

@@ -19,13 +19,11 @@ from contextlib import closing
 import msgspec
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.times import SECOND
-from ganger.store.engine import open_store
 from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
-from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster
+from support.stores.empty_store import open_new_store
 from support.twins.play import Start
+from support.twins.record import write_record
 from support.twins.samples import JOB, kind_of
 from support.week.answers import time_of
 
@@ -33,11 +31,11 @@ _HARM_OF_START = {Start.WAITS: "waits", Start.STUCK: "cannotStart"}
 _NEXT_RUN = "nextRunCannotStart"
 
 
-def disagreements(drawn):
-    """Return a sentence for each fault of the answers. The words before its colon name the class."""
+def disagreements(drawn, path):
+    """Return a sentence for each fault of the answers. `path` gets the record."""
     played = drawn.played
-    with closing(open_store(str(played.store), create=False, read_only=True)) as store:
-        cluster = Cluster.open(store, "default", clock=VirtualClock(played.now * SECOND))
+    with closing(open_new_store(path)) as store:
+        cluster = write_record(store, played.batches)
         why = why_job(cluster, Ref("Job", "team", played.job), budget=search_budget(None))
         changes = list_changes(cluster)
     return [
@@ -102,8 +100,6 @@ def _judge_changes(drawn, answer):
             else:
                 yield f"changes blames an innocent change ({harm}): {operation['summary']}"
     due = harms_of(drawn, drawn.change) - {"preempted"}
-    if "cannotStart" in due:
-        due.discard(_NEXT_RUN)
     for harm in sorted(due - told):
         yield f"changes lacks the victim ({harm}): it has {sorted(told)}"
     for sentence in answer["unexamined"]:

@@ -37,7 +37,7 @@ def reconcile(cluster, runs):
     for run in runs:
         run.workload = run.workload or _create_workload(cluster, run)
     by_key = {key_of(each.workload): each for each in runs if each.workload}
-    state = cluster.recorded().state
+    state = cluster.record().state()
     reading = kueue_reading(state)
     tree = QuotaTree(reading.objects)
     _write_queue_conditions(cluster, tree)
@@ -168,7 +168,8 @@ def _flavor_faults(admission):
         yield 'topology "racks" allows to fit only 1 out of 2 pod(s)'
     for grade in admission.grades:
         if taint := grade.taint:
-            yield f"untolerated taint {{{taint.key} {taint.value} {taint.effect} <nil>}} in flavor {grade.flavor}"
+            words = f"{taint.key} {taint.value} {taint.effect} <nil>"
+            yield f"untolerated taint {{{words}}} in flavor {grade.flavor}"
         elif grade.out:
             yield f"flavor {grade.flavor} doesn't match node affinity"
         yield from (_quota_fault(each) for each in grade.resources if each.request > each.free)

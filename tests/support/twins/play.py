@@ -1,14 +1,10 @@
 """Plays the runs of a job in one cluster, with some changes between them, and sees how the runs fare."""
 
-from contextlib import closing
 from enum import IntEnum
-from pathlib import Path
 from typing import NamedTuple
 
 from support.stopped_jobs.cluster import name_of, uid_of
 from support.stopped_jobs.disruptions import mark_as_evicted
-from support.stores.caching import copy_without_caches
-from support.stores.empty_store import open_new_store
 from support.twins import kueue
 from support.twins.cluster import TwinCluster, Unplayable
 from support.twins.jobs import Run
@@ -20,7 +16,7 @@ _MAX_CYCLES = 20
 
 
 class Story(NamedTuple):
-    """The `steps` after the first run, and the GPUs of each Pod. Each job has two Pods, for two nodes of 8."""
+    """The `steps` after the first run, and the GPUs of each Pod. A job has two Pods; two nodes have 8."""
 
     steps: str
     gpus: int
@@ -34,17 +30,27 @@ STORIES = {
     "behind a rival": Story("submit_rival change submit", 8),
     "before an urgent rival": Story("submit change submit_rival", 4, "high"),
     "before a humble rival": Story("submit change submit_rival", 8, "low"),
+    "between runs": Story("run_again change", 8),
     "taken back": Story("submit change take_back evict", 8),
 }
 
 
+SHAPES = ("plain", "generated", "gang")
+"""A Job that is deleted after each run; Jobs with generated names, which stay; a Job with a PodGroup."""
+
+
 class Setting(NamedTuple):
-    """All that the twins have in common. With `keeps_runs`, the runs have generated names."""
+    """All that the twins have in common."""
 
     story: str
     topics: tuple[str, ...] = ("nodes",)
     rival_namespace: str = "lab"
-    keeps_runs: bool = False
+    shape: str = "plain"
+    """One of `SHAPES`."""
+
+    @property
+    def keeps_runs(self):
+        return self.shape == "generated"
 
     @property
     def job(self):
@@ -64,6 +70,8 @@ class Setting(NamedTuple):
         job["metadata"] |= {"namespace": namespace, "name": name}
         template = job["spec"]["template"]
         template["metadata"]["labels"]["app"] = name
+        if self.shape == "gang":
+            template["spec"]["schedulingGroup"] = {"podGroupName": name}
         (container,) = template["spec"]["containers"]
         container["resources"]["limits"] = {"nvidia.com/gpu": str(STORIES[self.story].gpus)}
         return job
@@ -72,7 +80,7 @@ class Setting(NamedTuple):
 class Start(IntEnum):
     RUNS = 0
     WAITS = 1
-    """It runs once the rival has ended."""
+    """It makes progress once the rival has ended."""
     STUCK = 2
 
 
@@ -90,28 +98,25 @@ class Fate(NamedTuple):
 
 
 class Played(NamedTuple):
-    """`store` has the record up to the question. `times` has the second of each change."""
+    """`batches` has the record up to the question. `times` has the second of each change."""
 
     fate: Fate
-    store: Path
+    batches: list
     job: str
     times: list[int]
-    now: int
 
 
-def play(setting, changes, path):
-    """Play one cluster, whose record goes to `path`. Raises Unplayable."""
-    with closing(open_new_store(path.with_suffix(".whole"))) as store:
-        script = _Script(store, setting, changes)
-        script.play_until_question()
-        now = script.cluster.now
-        copy_without_caches(store, path)
-        return Played(script.play_to_end(), path, name_of(script.second.job), script.times, now)
+def play(setting, changes):
+    """Play one cluster. Raises Unplayable."""
+    script = _Script(setting, changes)
+    script.play_until_question()
+    batches = list(script.cluster.record().batches)
+    return Played(script.play_to_end(), batches, name_of(script.second.job), script.times)
 
 
 class _Script:
-    def __init__(self, store, setting, changes):
-        self.cluster = TwinCluster(store, self._note_preemption)
+    def __init__(self, setting, changes):
+        self.cluster = TwinCluster(self._note_preemption)
         self.second = None
         self.times = []
         self._setting = setting
@@ -134,24 +139,28 @@ class _Script:
             getattr(self, f"_{step}")()
             self._stops += not running <= self._running_pods()
         self.cluster.emit(self.second.job, "clock", "Tick", "A record ends at its last change.")
-        self.cluster.recorded()
 
     def play_to_end(self):
-        """End the rival, and then the second run, to see what only had to wait."""
+        """End the rival, to see whether the job only had to wait. If the job has ended, submit it again."""
+        if self.second not in self._runs:
+            return Fate(is_next_run_stuck=not self._submit_run().makes_progress)
         start = Start.RUNS if self.second.is_running else Start.WAITS
         was_preempted = self.second.was_preempted
         for rival in [each for each in self._runs if each is not self.second]:
             self._end(rival)
-        if not self.second.is_running:
+        if not self.second.makes_progress:
             start = Start.STUCK
-        self._end(self.second)
-        return Fate(start, self._stops, was_preempted, not self._submit_run().is_running)
+        return Fate(start, self._stops, was_preempted)
 
     def _running_pods(self):
         return set(map(uid_of, self.second.live_pods)) if self.second and self.second.is_running else set()
 
     def _submit(self):
         self.second = self._submit_run()
+
+    def _run_again(self):
+        self._submit()
+        self._end(self.second)
 
     def _submit_rival(self):
         self._start(self._setting.rival)
@@ -199,14 +208,14 @@ class _Script:
     def _settle(self):
         """Let all controllers work until they change nothing more. Then pause."""
         for _ in range(_MAX_CYCLES):
-            before = self.cluster.writes
+            before = len(self.cluster.record().batches)
             if "kueue" in self._setting.topics:
                 kueue.reconcile(self.cluster, self._runs)
             for run in self._runs:
                 run.create_pods()
             self.cluster.simulator.settle()
             update_quota_status(self.cluster, "team")
-            if self.cluster.writes == before:
+            if len(self.cluster.record().batches) == before:
                 self.cluster.wait(_PAUSE_S)
                 return
         raise Unplayable("the controllers do not come to rest")

@@ -1,13 +1,13 @@
 """Draws the round of a seed: a setting, a change, and a harmless change beside it."""
 
 from collections.abc import Sequence
-from itertools import count, islice
+from itertools import islice
 from random import Random
 from typing import NamedTuple
 
 from support.twins.changes import Change, draw_change, draw_edit
 from support.twins.cluster import Unplayable
-from support.twins.play import STORIES, Fate, Setting, play
+from support.twins.play import SHAPES, STORIES, Fate, Setting, play
 from support.twins.samples import JOB, SHARED_KINDS, draw_topics, kind_of, samples_of
 
 _KINDS = (*SHARED_KINDS, *[JOB, "Node", "ClusterQueue.kueue.x-k8s.io"] * 3)
@@ -20,16 +20,14 @@ _MAX_DRAWS = 50
 class Twins:
     """The clusters of one setting, each with other changes."""
 
-    def __init__(self, setting, folder):
+    def __init__(self, setting):
         self.setting = setting
-        self._folder = folder
-        self._numbers = count()
         self._played = {}
 
     def with_changes(self, *changes):
         key = tuple(map(str, changes))
         if key not in self._played:
-            self._played[key] = play(self.setting, changes, self._folder / f"{next(self._numbers)}.db")
+            self._played[key] = play(self.setting, changes)
         return self._played[key]
 
 
@@ -58,17 +56,19 @@ class Round(NamedTuple):
         )
 
 
-def draw_round(seed, folder):
+def draw_round(seed):
     random = Random(seed)
     kind = _KINDS[seed % len(_KINDS)]
     stories = [name for name, each in STORIES.items() if kind != JOB or each.steps.endswith("change submit")]
+    topics = draw_topics(random, kind)
+    shapes = [each for each in SHAPES if each != "gang" or "kueue" not in topics]
     setting = Setting(
         random.choice(stories),
-        draw_topics(random, kind),
+        topics,
         rival_namespace=random.choice(["team", "lab"]),
-        keeps_runs=random.random() < 0.5,
+        shape=random.choice(shapes),
     )
-    twins = Twins(setting, folder)
+    twins = Twins(setting)
     other_kinds = sorted(set(map(kind_of, samples_of(setting.topics).objects)) - {kind})
     others = _playable_rounds(random, twins, other_kinds, beside=[])
     harmless = next(each for each in others if each.played.fate == Fate() or not each.is_harmful)

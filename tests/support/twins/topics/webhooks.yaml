@@ -1,4 +1,5 @@
 # Only the Service hooks/guard answers. A policy denies each Pod, unless its expression is "true".
+# The mutating policy changes nothing.
 objects:
   - &mutating
     apiVersion: admissionregistration.k8s.io/v1
@@ -21,6 +22,8 @@ objects:
     kind: ValidatingAdmissionPolicyBinding
     metadata: {name: everywhere}
     spec: {policyName: open, validationActions: [Deny]}
+  - {<<: *policy, kind: MutatingAdmissionPolicy, spec: {failurePolicy: Fail}}
+  - {<<: *binding, kind: MutatingAdmissionPolicyBinding, spec: {policyName: open}}
 spares:
   - <<: *mutating
     metadata: {name: mesh}
