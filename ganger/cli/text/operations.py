@@ -101,7 +101,7 @@ def _add_narrow_row(page: TextLines, lead: str, what: str, harms: Sequence[SameH
 
 
 def _style_of(same: SameHarm) -> str:
-    return "" if same.is_only_if_submitted else "red"
+    return "" if same.is_minor else "red"
 
 
 def render_one_operation(answer: Changes, screen: Screen) -> Text:

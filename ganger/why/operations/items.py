@@ -1,6 +1,7 @@
 """The answer of `ganger changes`, as its JSON has it."""
 
 import enum
+from typing import Final
 
 import msgspec
 
@@ -25,6 +26,12 @@ class JobHarm(enum.StrEnum):
     NEXT_RUN = "nextRunCannotStart"
     IF_SUBMITTED_AGAIN = "cannotStartIfSubmittedAgain"
     """It ran only once, so there may be no next run."""
+    WAITS = "waits"
+    """It waits at the end of the period, and would start at once without the change."""
+
+
+MINOR_HARMS: Final = frozenset((JobHarm.IF_SUBMITTED_AGAIN, JobHarm.WAITS))
+"""They are listed last, and do not alter the exit code."""
 
 
 class HurtJob(ChangesPart, frozen=True, kw_only=True):
@@ -71,7 +78,7 @@ class Changes(ChangesPart, frozen=True, kw_only=True):
     until: LogMoment
     """The end of the period."""
     any_hurt: bool
-    """Whether one of `operations` has hurt a job. A job that ran only once, and has ended, does not count."""
+    """Whether one of `operations` has hurt a job. A wait does not count, nor an ended job that ran once."""
     operations: tuple[ListedOperation, ...]
     """The operations that have hurt a job, or all if that was asked for. The oldest is first."""
     other_operations: int = 0

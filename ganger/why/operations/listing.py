@@ -24,12 +24,13 @@ from ganger.why.blame.operations import operations_since
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.operations.deleted_jobs import deleted_jobs
-from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperation
+from ganger.why.operations.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 from ganger.why.operations.next_runs import blocked_next_runs
 from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.why.operations.stopped_jobs import stopped_jobs
 from ganger.why.operations.stuck_jobs import StuckJobs
 from ganger.why.operations.victims import HarmSearch, OnProgress, Victim
+from ganger.why.operations.waiting_jobs import delayed_jobs
 from ganger.worker.cluster import Cluster
 
 
@@ -150,6 +151,8 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
     yield from deleted_jobs(period, rows, operations, search)
     yield from _next_runs(period, rows, search)
     yield from stuck.earlier(rows)
+    if any(each.taken_back is None for each in operations):
+        yield from delayed_jobs(period, stuck.waiting, search)
 
 
 def _next_runs(period: Period, rows: Sequence[JobRow], search: HarmSearch) -> Iterator[Victim]:
@@ -215,7 +218,7 @@ def _build_answer(period: Period, operations: Sequence[ListedOperation], search:
     return Changes(
         since=_render_moment(max(period.since, start)),
         until=_render_moment(period.until),
-        any_hurt=bool(harms - {JobHarm.IF_SUBMITTED_AGAIN}),
+        any_hurt=bool(harms - MINOR_HARMS),
         operations=tuple(operations),
         unexamined=(*search.unexamined(), *unrecorded_parts(period)),
         notes=(*search.notes(), *notes_on(period)),

@@ -12,7 +12,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.changes import Action, Blame, Change, Operation
-from ganger.domain.findings.finding import Outlook, Remedy
+from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import LATEST, SECOND
@@ -27,6 +27,7 @@ from ganger.why.answer.concluding import main_detail_of, shown_findings_and_pros
 from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case
+from ganger.why.case.kueue.retries import case_at_next_try, deactivation_time
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -55,6 +56,14 @@ class _Test(NamedTuple):
     changes: Sequence[Change] = ()
 
 
+class WaitingJob(NamedTuple):
+    """A job that waits its turn, with the State in which its `findings` were made."""
+
+    job: Ref
+    state: State
+    findings: Sequence[Finding]
+
+
 class StuckJobs:
     """Finds the stuck jobs of a period. `at_end` comes first, since it spares `earlier` most searches."""
 
@@ -69,6 +78,8 @@ class StuckJobs:
             change.identity: each.taken_back for each in operations for change in each.changes
         }
         self._found: defaultdict[Ref, list[Victim]] = defaultdict(list)
+        self.waiting: list[WaitingJob] = []
+        """The jobs of which `at_end` has found that they only wait."""
 
     def at_end(self) -> Iterator[Victim]:
         end = self._period.end
@@ -79,7 +90,7 @@ class StuckJobs:
             with self._search.examining(job):
                 victim = self._new_victim(many, job, JobHarm.CANNOT_START)
             if victim is not None:
-                yield victim._replace(first_remedy=partial(_first_remedy_of, end, job))
+                yield victim._replace(first_remedy=partial(first_remedy_of, end, job))
 
     def earlier(self, rows: Iterable[JobRow]) -> Iterator[Victim]:
         period = self._period
@@ -126,7 +137,13 @@ class StuckJobs:
         if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
             return None
         case, findings = many.run_checks(case)
-        shown, prospect = shown_findings_and_prospect(case, findings)
+        tried = case_at_next_try(case)
+        if tried is not case:
+            findings = findings_of(tried)
+        shown, prospect = shown_findings_and_prospect(tried, findings)
+        waits = prospect is not None and prospect.outlook is Outlook.WAITING
+        if waits and harm is JobHarm.CANNOT_START and any(each.needs_change for each in findings):
+            self.waiting.append(WaitingJob(job, case.state, findings))
         if prospect is not None and prospect.outlook is Outlook.UNKNOWN and harm is JobHarm.CANNOT_START:
             self._search.undecided.append(job)
         if prospect is None or prospect.outlook is not Outlook.STUCK:
@@ -137,6 +154,8 @@ class StuckJobs:
         blame = _blame_once_for_equal_jobs(case, self._search) if prospect.needs_repair else Blame()
         if CUT_SHORT in blame.limits:
             self._search.note_doubts(job, [CUT_SHORT])
+            return None
+        if not blame.changes and deactivation_time(case) is not None:
             return None
         at = Moment(case.state.position, case.now)
         victim = Victim(job, harm, at, cause, blame.operations, detail=main_detail_of(shown[0]))
@@ -160,7 +179,7 @@ def _only_went_with_its_nodes(case: Case) -> bool:
     return bool(pods) and is_on_nodes and bool(daemon_pods_among(pods[:1], case.makers))
 
 
-def _first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
+def first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
     """Return the first remedy that `why` gives for a job."""
     return next(iter(job_conclusions(Case(end.cluster, end.state, end.now, job), budget).remedies), None)
 

@@ -1,12 +1,12 @@
 """The sentences of `ganger changes`, which the terminal, the web page and the MCP tool share."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.why.operations.items import Changes, HurtJob, JobHarm, ListedOperation
+from ganger.why.operations.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 
 EARLIER_HEADING: Final = "Earlier changes that hurt a job in this period"
 
@@ -19,6 +19,7 @@ _HARM_SENTENCES: Final = {
     JobHarm.COULD_NOT_START: ("{} could not start for a time", "{} could not start for a time"),
     JobHarm.NEXT_RUN: ("the next run of {} cannot start", "the next runs of {} cannot start"),
     JobHarm.IF_SUBMITTED_AGAIN: ("{} cannot start if submitted again", "{} cannot start if submitted again"),
+    JobHarm.WAITS: ("{} waits because of this change", "{} wait because of this change"),
 }
 """The sentence for one job, and for several jobs."""
 
@@ -37,8 +38,8 @@ class SameHarm(NamedTuple):
         return _distinct_subjects(self.jobs)
 
     @property
-    def is_only_if_submitted(self) -> bool:
-        return self.first.harm is JobHarm.IF_SUBMITTED_AGAIN
+    def is_minor(self) -> bool:
+        return self.first.harm in MINOR_HARMS
 
     def describe(self, *, names_all: bool = False) -> str:
         """Return `ml/a, ml/b cannot start`. Of many jobs, it names the first few."""
@@ -71,12 +72,33 @@ def group_by_cause(operation: ListedOperation) -> list[SameHarm]:
 
 
 def in_listed_order(operations: Iterable[ListedOperation]) -> list[ListedOperation]:
-    """Move the operations to the end whose only victims may never be submitted again."""
-    return sorted(operations, key=_hurts_only_if_submitted)
+    """Move the operations to the end whose victims may never be submitted again, or only wait."""
+    return sorted(
+        operations, key=lambda each: (_has_only(each, MINOR_HARMS), _has_only(each, {JobHarm.WAITS}))
+    )
 
 
-def _hurts_only_if_submitted(operation: ListedOperation) -> bool:
-    return {each.harm for each in operation.hurt} == {JobHarm.IF_SUBMITTED_AGAIN}
+def _has_only(operation: ListedOperation, harms: Container[JobHarm]) -> bool:
+    return bool(operation.hurt) and all(each.harm in harms for each in operation.hurt)
+
+
+def _count_victims(operations: Sequence[ListedOperation]) -> Iterator[str]:
+    """Yield the clauses of a headline; none if no operation has a victim."""
+
+    def count(harms: Container[JobHarm]) -> tuple[int, int]:
+        hurt = [[job for job in each.hurt if job.harm in harms] for each in operations]
+        return sum(map(bool, hurt)), len({job.job for jobs in hurt for job in jobs})
+
+    harmful, hurt = count(set(JobHarm) - MINOR_HARMS)
+    _, ended = count({JobHarm.IF_SUBMITTED_AGAIN})
+    delaying, waiting = count({JobHarm.WAITS})
+    if hurt:
+        yield f"{count_noun(harmful, 'change')} hurt {count_noun(hurt, 'job')}"
+    elif ended:
+        yield f"{count_noun(ended, 'job')} cannot start if submitted again"
+    if waiting:
+        verb = by_count(waiting, "waits", "wait")
+        yield f"{count_noun(waiting, 'job')} {verb} because of {count_noun(delaying, 'change')}"
 
 
 class ChangesWording:
@@ -95,13 +117,8 @@ class ChangesWording:
     def headline(self) -> str:
         """Say how many operations of the period have hurt how many jobs."""
         operations = self._answer.operations
-        harmful = [each for each in operations if each.hurt and not _hurts_only_if_submitted(each)]
-        if harmful:
-            entries = (job for each in harmful for job in each.hurt)
-            jobs = _distinct_subjects(job for job in entries if job.harm is not JobHarm.IF_SUBMITTED_AGAIN)
-            result = f"{count_noun(len(harmful), 'change')} hurt {count_noun(len(jobs), 'job')}"
-        elif ended := _distinct_subjects(job for each in operations for job in each.hurt):
-            result = f"{count_noun(len(ended), 'job')} cannot start if submitted again"
+        if clauses := list(_count_victims(operations)):
+            result = ", and ".join(clauses)
         elif count := len(operations) + self._answer.other_operations:
             result = f"no harm found in {count_noun(count, 'change')}"
         else:
