@@ -229,13 +229,12 @@ class _ObjectChanges:
         return self._week.is_creation(first.event, manifest)
 
     def _add_deletion(self, version: Version) -> None:
-        """Add the end of an object. Undoing it also removes a mark that is older than the week."""
+        """Add the end of an object. It stands for its mark too, so that a trial undoes both at once."""
         if is_routine_deletion(version.kind, self._manifest):
             self._manifest = self._creation = None
             self._updates = []
             return
-        if self._manifest is not None and not any(_is_within(each, DELETION_MARK) for each in self._updates):
-            self._manifest["metadata"].pop("deletionTimestamp", None)
+        self._updates = [each for each in self._updates if not _is_within(each, DELETION_MARK)]
         self._deletion = self._add_whole(Action.DELETED, version, self._manifest)
 
     def _add_whole(self, action: Action, version: Version, manifest: Manifest | None) -> Change:
@@ -291,7 +290,8 @@ class _ObjectChanges:
             return []
         if deletion and deletion.kind != kinds.NODE.name:
             creation = None
-        wholes = [replace(each, manifest=self._manifest) for each in (creation, deletion) if each]
+        unmarked = _without_deletion_mark(self._manifest) if deletion else self._manifest
+        wholes = [replace(each, manifest=unmarked) for each in (creation, deletion) if each]
         return wholes + _join_consequences(self._updates)
 
     def _drop_taken_back(self, field: FieldChange) -> bool:
@@ -307,6 +307,11 @@ class _ObjectChanges:
                 ]
                 return True
         return False
+
+
+def _without_deletion_mark(manifest: Manifest) -> Manifest:
+    metadata = {name: value for name, value in manifest["metadata"].items() if name != "deletionTimestamp"}
+    return {**manifest, "metadata": metadata}
 
 
 def _made_changes(history: Sequence[Change]) -> list[Change]:

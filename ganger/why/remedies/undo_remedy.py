@@ -67,7 +67,9 @@ def with_remedies_for_changes(
     if any(map(is_new_fact, changes)):
         findings = _without_remedies(findings, Fix.LABEL_NODES)
         findings = _with_new_values_selected(case, findings, changes, verify)
-    return _with_undo_remedy(findings, verify(_undo_remedy(case, changes)))
+    undo = _undo_remedy(case, changes)
+    is_testable = not any(traits_of(change.kind).has_data for change in changes)
+    return _with_undo_remedy(findings, verify(undo) if is_testable else undo)
 
 
 def _without_remedies(findings: Sequence[Finding], kind: RemedyKind) -> list[Finding]:
@@ -328,7 +330,7 @@ def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]
     return remedy(
         kind=Fix.UNDO_PROTECTION if is_protection else Fix.UNDO,
         phrase=resets,
-        edits=(_undo_edit(changes),),
+        edits=() if traits.has_data else (_undo_edit(changes),),
         commands=() if is_protection or may_be_frozen else _reset_commands(case, changes, old_values),
     )
 
