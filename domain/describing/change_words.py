@@ -43,7 +43,8 @@ def describe_action(change: Change) -> str:
             is_new_gang = change.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name) and not change.pods_before
             return f"had {pods} created" if is_new_gang else f"grew from {change.pods_before} to {pods}"
         case Action.RESUBMITTED:
-            return _compare_with_last_run(change.fields[0])
+            run = "its last good run" if change.is_last_run_good else "its last run"
+            return f"{run} {_compare_with_last_run(change.fields[0])}"
         case unknown:
             assert_never(unknown)
 
@@ -55,17 +56,19 @@ def _compare_with_last_run(field: FieldChange) -> str:
         case (*_, "resources", part, str(resource)) if part == "requests" or "/" in resource:
             had = f"requested {'no' if field.before is None else before} {resource}"
         case (*_, "nodeSelector", str(key)) if field.before is None:
-            return f"its last run did not select nodes by {key}, this one selects {key}={after}"
+            return f"did not select nodes by {key}, this one selects {key}={after}"
         case (*_, "nodeSelector", str(key)):
             now = "does not" if field.after is None else f"{key}={after}"
-            return f"its last run selected {key}={before}, this one {now}"
+            return f"selected {key}={before}, this one {now}"
         case (*_, "tolerations", ListItem()) if field.after is None:
-            return f"its last run tolerated {format_taint(parse_taint(field.before))}, this one does not"
+            return f"tolerated {format_taint(parse_taint(field.before))}, this one does not"
+        case (*_, ListItem() as container, "image") if field.before is not None:
+            had = f"had the image {before} in container {_item_name(container)}"
         case _ if field.before is None:
-            return f"its last run had no {_name_in_job(field.path)}, this one has {after}"
+            return f"had no {_name_in_job(field.path)}, this one has {after}"
         case _:
             had = f"had {_name_in_job(field.path)} {before}"
-    return f"its last run {had}, this one {after}"
+    return f"{had}, this one {after}"
 
 
 def _name_in_job(path: FieldPath) -> str:

@@ -76,6 +76,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """For an updated node that is blamed: its other updates of that time."""
     last_run: Ref | None = None
     """The run from which a job differs."""
+    is_last_run_good: bool = False
+    """Whether runs that failed at their start were passed over in the search for that run."""
     bare_pods: tuple[str, ...] = ()
     """The keys of the Pods without a controller that differ from that run."""
 

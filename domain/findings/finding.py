@@ -253,6 +253,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     is_detail: bool = False
     allows_manual_nodes: bool = False
     """Whether this answer of an autoscaler leaves the advice to add nodes by hand."""
+    unread_kinds: tuple[str, ...] = ()
+    """The kinds of a finding that `is_about_unread`."""
     endless: EndlessJobs | None = None
     """The jobs without an owner that make this cause last. The summary names them."""
 

@@ -54,7 +54,7 @@ def served(tmp_path_factory):
 
 def test_rest_has_the_change_only_after_a_search(served):
     assert served.get(f"{GANGER_V1}/{GANG}/why")["changes"] == [
-        CHANGE | {"summary": WORDS, "operation": OPERATION}
+        CHANGE | {"summary": WORDS, "operation": OPERATION, "tested": True, "circumstances": []}
     ]
     assert "changes" not in served.get(f"{GANGER_V1}/{GANG}/why?deadline=0")
 
@@ -150,7 +150,7 @@ def test_changes_has_one_answer_in_the_command_the_server_and_python(ganger, ser
         ("30", 1, "kubectl label node n2"),
         ("--until 13:00", 0, "no harm found"),
         ("--since 18:00", 0, "Earlier changes"),
-        ("--deadline 0", 2, "not all was examined"),
+        ("--deadline 0", 2, "no change was tested before the deadline"),
         ("30 --deadline 0", 2, "Not examined: The deadline"),
         ("999", 2, "999"),
     ],

@@ -20,7 +20,13 @@ _FIGURES: Final = " ".join(rf"{word}: (?P<{word}>{_AMOUNTS})" for word in ("requ
 _REFUSAL_PATTERNS: Final = (
     (Code.CREATION_WEBHOOK_DENIED, r'admission webhook "(?P<name>[^"\s]+)" denied the request'),
     (Code.CREATION_WEBHOOK_FAILED, r'failed calling webhook "(?P<name>[^"\s]+)"'),
-    (Code.CREATION_POLICY_DENIED, r"ValidatingAdmissionPolicy '(?P<name>[^'\s]+)'.* denied request"),
+    (
+        Code.CREATION_POLICY_DENIED,
+        (
+            r"ValidatingAdmissionPolicy '(?P<name>[^'\s]+)'"
+            r"(?: with binding '(?P<binding>[^'\s]+)')?.* denied request"
+        ),
+    ),
     (Code.CREATION_QUOTA_EXCEEDED, rf"exceeded quota: (?P<name>[^,\s]+), {_FIGURES}"),
     (
         Code.CREATION_QUOTA_NEEDS_RESOURCES,

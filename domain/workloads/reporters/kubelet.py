@@ -45,7 +45,7 @@ KILLING: Final = "Killing"
 HOOK: Final = "hasPostStart"
 """Not the kubelet's: a log adds this field to the status of a container."""
 
-_LONG_RUN_US: Final = 600 * SECOND
+LONG_RUN_US: Final = 600 * SECOND
 """After a run of this length, the kubelet also forgets the earlier crashes of a container."""
 _OUTLASTED_US: Final = 10 * SECOND
 
@@ -143,12 +143,12 @@ class ContainerReport(NamedTuple):
         once either run has lasted 10 minutes.
         """
         if self.failure is not None:
-            return self.has_crashed and self.failure.duration_us >= _LONG_RUN_US
+            return self.has_crashed and self.failure.duration_us >= LONG_RUN_US
         if not self.is_running:
             return self.has_ended
-        if self.before is None or self.before.is_reboot or self.before.duration_us >= _LONG_RUN_US:
+        if self.before is None or self.before.is_reboot or self.before.duration_us >= LONG_RUN_US:
             return True
-        return now - self.began >= min(self.before.duration_us + _OUTLASTED_US, _LONG_RUN_US)
+        return now - self.began >= min(self.before.duration_us + _OUTLASTED_US, LONG_RUN_US)
 
     @property
     def has_start_error(self) -> bool:

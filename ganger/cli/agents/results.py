@@ -108,6 +108,7 @@ class ToolChange(ToolData):
     before: Any = None
     after: Any = None
     text: str
+    tested: bool = True
 
 
 class ToolAdmission(ToolData):
@@ -199,6 +200,7 @@ class ChangesAnswer(ToolAnswer):
     any_hurt: bool
     unexamined: list[str] = Field([], description="Each may hide further harm. Pass them on.")
     items: list[ToolOperation]
+    possibly_hurt: list[Said] = []
     victims: list[ToolVictims] = Field([], description="Only with `position`.")
     changes: list[ToolChange] = Field([], description="Only with `position`.")
 

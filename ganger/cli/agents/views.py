@@ -128,6 +128,11 @@ def changes_result_fields(
             *(_operation_fields(each, words) for each in operations),
             *(_operation_fields(each, words) | {"is_before_period": True} for each in earlier),
         ],
+        "possibly_hurt": [
+            Said(quoted=True, message=f"{each.heading} {'; '.join(each.changes)}")
+            for each in words.suspicions()
+            if is_wanted is None or any(map(is_wanted, each.subjects))
+        ],
         "victims": [
             {**asdict(same.first), "text": same.describe(), "jobs": same.subjects} for same in victims
         ],

@@ -39,6 +39,7 @@ def render_operations(answer: Changes, screen: Screen, hint: str) -> Text:
         _add_operations(page, words, answer.operations)
     if any(each.hurt and each.position for each in answer.operations):
         page.add_line((f"For causes and remedies: `{hint}`", FAINT), hang=2)
+    _add_suspicions(page, words)
     if unexplained := words.unexplained():
         page.add_line(unexplained, hang=2)
     if answer.earlier_operations:
@@ -47,7 +48,16 @@ def render_operations(answer: Changes, screen: Screen, hint: str) -> Text:
         _add_operations(page, words, answer.earlier_operations)
     if others := words.others():
         page.add_line(others, hang=2)
+    if answer.untested_operations and answer.other_operations:
+        page.add_line(("--all lists the changes that were not tested, too.", FAINT), hang=2)
     return _end_with_limits(page, words)
+
+
+def _add_suspicions(page: TextLines, words: ChangesWording) -> None:
+    for suspicion in words.suspicions():
+        page.add_line(suspicion.heading, hang=4)
+        for line in map(escape_to_one_line, suspicion.changes):
+            page.add_with_prefix(Text(_GAP), Text(line), hang=2, wraps=not page.screen.is_pipe)
 
 
 def _add_operations(page: TextLines, words: ChangesWording, operations: Sequence[ListedOperation]) -> None:
@@ -114,13 +124,14 @@ def render_one_operation(answer: Changes, screen: Screen) -> Text:
         page.add_field_if_set("By", operation.writer or "")
         page.add_labelled("Examined", words.period())
         if not operation.hurt:
-            page.add_labelled("Hurt", words.no_harm())
+            page.add_labelled("Hurt", words.no_harm(operation))
         page.add_blank_line()
         _add_single_changes(page, words, operation)
         for same in group_by_cause(operation):
             page.add_blank_line()
             _add_victims(page, same)
         page.add_blank_line()
+    _add_suspicions(page, words)
     return _end_with_limits(page, words)
 
 

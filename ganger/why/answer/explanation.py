@@ -147,6 +147,8 @@ class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     """The operation to which the change belongs. None if the reader may not see the object."""
     circumstances: tuple[str, ...] = ()
     """Sentences about the operation's blamed nodes: their bad conditions, and other changes of that time."""
+    tested: bool = True
+    """False if ganger cannot test the change on a copy, so that it need not be the cause."""
 
 
 class ShownStop(ExplanationPart, frozen=True, kw_only=True):

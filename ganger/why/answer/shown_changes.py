@@ -11,6 +11,8 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.answer.explanation import BlamedChange, WholeOperation
 
+NOT_TESTED_MARK: Final = " (not tested)"
+
 _SERVICE_ACCOUNT: Final = "system:serviceaccount:"
 
 
@@ -45,6 +47,7 @@ def render_changes(blame: Blame, audience: Audience) -> tuple[BlamedChange, ...]
         if blamed := _among(blame.changes, operation.changes):
             summary = _summary_for_job(operation, blamed, audience)
             entries += _render_visible_changes(blamed, operation, summary, audience)
+    entries = [replace(each, tested=blame.is_tested) for each in entries]
     return tuple(sorted(entries, key=lambda each: (each.time, each.position or 0)))
 
 
@@ -157,6 +160,7 @@ class ChangeLine(NamedTuple):
     first_position: int | None = None
     """Where the operation begins; None if `positions` are all that it has."""
     circumstances: Sequence[str] = ()
+    is_tested: bool = True
 
     def describe(self, format_time: Callable[[str], str], *, all_positions: bool = False) -> str:
         """Return `9h ago, by kubectl-label: node n2 … (position 345)`."""
@@ -165,14 +169,15 @@ class ChangeLine(NamedTuple):
         when = first if first == last else f"first {first}, last {last}"
         lead = f"{when}, by {self.writer}" if self.writer else when
         positions = [str(each) for each in self.positions]
+        mark = "" if self.is_tested else NOT_TESTED_MARK
         if not positions:
-            return f"{lead}: {self.summary}"
+            return f"{lead}: {self.summary}{mark}"
         listed = ", ".join(positions) if all_positions else first_few(positions)
         if self.first_position is None:
             where = f"{by_count(len(positions), 'position', 'positions')} {listed}"
         else:
             where = f"from position {self.first_position}; this job needs {listed} undone"
-        return f"{lead}: {self.summary} ({where})"
+        return f"{lead}: {self.summary} ({where}){mark}"
 
 
 def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:
@@ -188,10 +193,19 @@ def _line_of(changes: Sequence[BlamedChange]) -> ChangeLine:
     positions = sorted({each.position for each in changes if each.position is not None})
     whole = first.operation
     if whole is None:
-        return ChangeLine(first.summary, first.time, changes[-1].time, first.writer, positions)
-    first_position = whole.position if whole.events > len(positions) else None
+        return ChangeLine(
+            first.summary, first.time, changes[-1].time, first.writer, positions, is_tested=first.tested
+        )
+    first_position = whole.position if first.tested and whole.events > len(positions) else None
     return ChangeLine(
-        first.summary, whole.since, whole.until, whole.writer, positions, first_position, first.circumstances
+        first.summary,
+        whole.since,
+        whole.until,
+        whole.writer,
+        positions,
+        first_position,
+        first.circumstances,
+        first.tested,
     )
 
 

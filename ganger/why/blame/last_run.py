@@ -45,11 +45,12 @@ from ganger.why.blame.past_runs import (
     facts_if_valid,
     gang_minimums,
     has_started,
+    last_good_admission,
     read_job_versions,
     recent_events,
     start_with_all_pods,
 )
-from ganger.why.blame.series import MAX_RUNS, names_of_runs
+from ganger.why.blame.series import MAX_RUNS, names_in_namespace, names_of_runs
 from ganger.why.blame.written_fields import is_gang_minimum, written_differences
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_edits import has_owner
@@ -72,6 +73,44 @@ def changes_since_last_run(case: Case) -> list[Change]:
         if (last := next(earlier, None)) is not None:
             changes += _changes_of_record(case, record, last)
     return sorted(changes, key=lambda change: change.position)
+
+
+class GoodRun(NamedTuple):
+    """A run whose containers started. It got its newest Pod at `position`."""
+
+    position: int
+    differences: Sequence[Change] = ()
+    """What the user wrote differently in the present run."""
+
+
+def last_good_run(case: Case) -> GoodRun | None:
+    """Return the job's last run that did not fail at its start, which may be the present run."""
+    case = case_of_whole_job(case)
+    runs = list(_last_good_run_of_job(case))
+    for record in _records_of_user(case):
+        earlier = (run for run in _last_runs_of(case, record, well=True) if not run.is_later_than(record))
+        if (last := next(earlier, None)) is not None:
+            position = max(life.position for life in last.pods)
+            runs.append(GoodRun(position, list(_changes_of_record(case, record, last))))
+    if not runs:
+        return None
+    differences = [structs.replace(each, is_last_run_good=True) for run in runs for each in run.differences]
+    return GoodRun(max(run.position for run in runs), differences)
+
+
+def last_good_run_of_equal_job(case: Case) -> GoodRun | None:
+    """Return the last good run in the job's namespace that differs from the job only in its name."""
+    case = case_of_whole_job(case)
+    run = present_run(case)
+    own = [each for each in case.cached(_versions_of_runs) if run and each.uid == run.uid]
+    if run is None or run.reader is None or not own:
+        return None
+    kind = run.reader.declared.name
+    read = partial(_versions_in_namespace, run.ref, run.reader)
+    others = case.cached_for_all_jobs(read, (_versions_in_namespace, kind, run.ref.namespace))
+    equal = [each for each in others if not written_differences(kind, each.manifest, own[-1].manifest)]
+    position = last_good_admission(case, run.reader, equal)
+    return None if position is None else GoodRun(position)
 
 
 def start_of_last_equal_run(case: Case) -> RunStart | None:
@@ -122,21 +161,47 @@ def _change_at(event: Event, kind: str, ref: Ref, fields: tuple[FieldChange, ...
 # Jobs with a controller
 
 
-def _changes_of_job(case: Case) -> Iterator[Change]:
+def _last_good_run_of_job(case: Case) -> Iterator[GoodRun]:
+    run = present_run(case)
+    if case.ref.kind == _CRON_JOB.kind.name and (run is None or (run.facts and run.facts.succeeded)):
+        reader = READER_OF[BatchJobReader.declared.name]
+        versions: Sequence[JobVersion] = read_job_versions(case, case.ref, reader)
+        differences = changes_before_next_run(case, well=True)
+    elif run is not None and run.reader is not None:
+        reader = run.reader
+        versions = _versions_until(case, run)
+        differences = _changes_of_job(case, well=True)
+    else:
+        return
+    if (position := last_good_admission(case, reader, versions[-MAX_RUNS:])) is not None:
+        yield GoodRun(position, list(differences))
+
+
+def _versions_in_namespace(job: Ref, reader: JobReader, case: Case) -> list[JobVersion]:
+    names = reversed(names_in_namespace(case, job))
+    return [version for name in names for version in read_job_versions(case, name, reader)]
+
+
+def _versions_until(case: Case, run: JobPart) -> list[JobVersion]:
+    """Return the last versions of the job's runs, without the runs after `run`."""
+    versions = list(case.cached(_versions_of_runs))
+    while versions and versions[-1].uid != run.uid:
+        versions.pop()
+    return versions[-MAX_RUNS:]
+
+
+def _changes_of_job(case: Case, *, well: bool = False) -> Iterator[Change]:
     run = present_run(case)
     if run is None or run.reader is None:
         return
     kind = run.reader.declared.name
     cron_job = _cron_job_of(run)
-    versions = list(case.cached(_versions_of_runs))
-    while versions and versions[-1].uid != run.uid:
-        versions.pop()
-    versions = versions[-MAX_RUNS:]
+    versions = _versions_until(case, run)
     if not any(written_differences(kind, each.manifest, versions[-1].manifest) for each in versions[:-1]):
         return
-    if cron_job is None and _has_equal_sibling_started(case, run.reader, versions):
+    if cron_job is None and _has_equal_sibling_started(case, run.reader, versions, well=well):
         return
-    last = next((each for each in reversed(versions) if has_started(case, run.reader, each)), None)
+    last = next((each for each in reversed(versions) if has_started(case, run.reader, each, well=well)), None)
     if last is None:
         return
     own = [each for each in versions if cron_job or each.ref == versions[-1].ref]
@@ -150,14 +215,14 @@ def _changes_of_job(case: Case) -> Iterator[Change]:
             yield _change_at(edit, kind, run.ref, fields, last.ref)
 
 
-def changes_before_next_run(case: Case) -> Iterator[Change]:
+def changes_before_next_run(case: Case, *, well: bool = False) -> Iterator[Change]:
     """Yield how a CronJob's template differs from that of its last Job that started."""
     if case.ref.kind != _CRON_JOB.kind.name:
         return
     templates = read_job_versions(case, case.ref, READER_OF[_CRON_JOB.name])
     reader = READER_OF[BatchJobReader.declared.name]
     runs = read_job_versions(case, case.ref, reader)[-MAX_RUNS:] if templates[1:] else []
-    last = next((each for each in reversed(runs) if has_started(case, reader, each)), None)
+    last = next((each for each in reversed(runs) if has_started(case, reader, each, well=well)), None)
     if last is None:
         return
     used = next(each for each in templates if each.end > last.event.position)
@@ -182,13 +247,15 @@ def _versions_of_runs(case: Case) -> Sequence[JobVersion]:
     return sorted(versions, key=lambda version: version.event.position)
 
 
-def _has_equal_sibling_started(case: Case, reader: JobReader, versions: Sequence[JobVersion]) -> bool:
+def _has_equal_sibling_started(
+    case: Case, reader: JobReader, versions: Sequence[JobVersion], *, well: bool
+) -> bool:
     """Whether the last of `versions` ran this week under another name. Unlike jobs can share a prefix."""
     *earlier, present = versions
     siblings = (each for each in earlier if each.ref != present.ref and each.event.at > case.now - WEEK_US)
     kind = reader.declared.name
     equal = (each for each in siblings if not written_differences(kind, each.manifest, present.manifest))
-    return any(has_started(case, reader, each) for each in equal)
+    return any(has_started(case, reader, each, well=well) for each in equal)
 
 
 def _last_equal_start_of_job(case: Case) -> RunStart | None:
@@ -253,11 +320,11 @@ def _records_of_user(case: Case) -> Iterator[Pod | Group]:
         yield case.state.pods[case.ref.key]
 
 
-def _last_runs_of(case: Case, record: Pod | Group) -> Iterator[_PlainRun]:
+def _last_runs_of(case: Case, record: Pod | Group, *, well: bool = False) -> Iterator[_PlainRun]:
     """Yield the last run that started under each of the names of a Pod or group, the newest first."""
     for ref in names_of_runs(case, Ref.parse(record.subject), case.cluster.manifest_at(record.manifest)):
         events = recent_events(case, ref.subject, MAX_EVENTS + _EVENTS_PER_POD * len(case.job.pods))
-        pods = PastPods(case, events)
+        pods = PastPods(case, events, well=well)
         if isinstance(record, Pod):
             if (last := pods.of_last_run(1)) and not last[0].owner:
                 yield _PlainRun(ref, last[0].position, last, pods.start_of(last))

@@ -16,6 +16,7 @@ from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.lives.demand import Demand
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.lives.runs import Activity, job_life
+from ganger.domain.workloads.reporters.kubelet import LONG_RUN_US
 from ganger.history.followed_pods import decode_in_order, follow_pods, read_events_of
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import log_subject_of_job
@@ -103,14 +104,28 @@ def _templates(reader: JobReader, manifest: Mapping[str, Any]) -> list[object]:
     return [] if facts is None else [role.template for role in facts.roles]
 
 
-def has_started(case: Case, reader: JobReader, version: JobVersion) -> bool:
-    """Return whether this version of a job has succeeded, or has had enough Pods on nodes at once."""
+def has_started(case: Case, reader: JobReader, version: JobVersion, *, well: bool = False) -> bool:
+    """Return whether this version of a job has succeeded, or has had enough Pods on nodes at once.
+
+    With `well`, it must be a good run: these Pods did not fail at their start.
+    """
     last = facts_if_valid(reader, version.latest)
-    facts = facts_if_valid(reader, version.manifest)
-    if facts is None or last is None:
+    if last is None or facts_if_valid(reader, version.manifest) is None:
         return False
-    if last.succeeded is not None:
-        return True
+    return last.succeeded is not None or bool(_pods_of_last_start(case, reader, version, well=well))
+
+
+def last_good_admission(case: Case, reader: JobReader, versions: Sequence[JobVersion]) -> int | None:
+    """Return the position at which the last good run of `versions` got its newest Pod; None without one."""
+    for version in reversed(versions):
+        if has_started(case, reader, version, well=True):
+            pods = _pods_of_last_start(case, reader, version, well=True)
+            return max((life.position for life in pods), default=version.event.position)
+    return None
+
+
+def _pods_of_last_start(case: Case, reader: JobReader, version: JobVersion, *, well: bool) -> list[PodLife]:
+    facts = reader.parse_job(version.manifest)
     events = _events_of_version(case, version)
     needed = facts.minimum or sum(role.number for role in facts.roles)
     gangs = {group: minimum for _, group, minimum in gang_minimums(events) if minimum > 1}
@@ -118,7 +133,9 @@ def has_started(case: Case, reader: JobReader, version: JobVersion) -> bool:
         needed = min(needed, sum(gangs.values()))
     elif facts.pods_need_each_other is None:
         needed = min(needed, 1)
-    return bool(needed and PastPods(case, events, created_after=version.pods_since).of_last_run(needed))
+    if not needed:
+        return []
+    return PastPods(case, events, created_after=version.pods_since, well=well).of_last_run(needed)
 
 
 def start_with_all_pods(case: Case, reader: JobReader, version: JobVersion) -> RunStart | None:
@@ -153,14 +170,31 @@ def gang_minimums(events: Iterable[ev.Event]) -> Iterator[tuple[int, str, int]]:
             yield event.position, payload.key, group.min_count
 
 
+def _has_started_well(life: PodLife) -> bool:
+    """Whether the containers of a Pod have started, and have not failed right after that."""
+    if life.has_succeeded:
+        return True
+    if life.started is None:
+        return False
+    turns = [life.started, *life.outages]
+    if not life.is_down:
+        has_failed = life.phase == "Failed" and not life.was_deleted and life.disrupted is None
+        if life.ended is None or not has_failed:
+            return True
+        turns.append(life.ended)
+    return any(down - up >= LONG_RUN_US for up, down in zip(turns[::2], turns[1::2], strict=True))
+
+
 class PastPods:
-    """The Pods in `events` that got a node, and were created after a position.
+    """The Pods in `events` that got a node, and were created after a position; or only those that ran `well`.
 
     A simulated cluster can have several runs at one time. To keep their order, each time of a life is moved
     by as many microseconds as the position of its event.
     """
 
-    def __init__(self, case: Case, events: Sequence[ev.Event], created_after: int = 0) -> None:
+    def __init__(
+        self, case: Case, events: Sequence[ev.Event], created_after: int = 0, *, well: bool = False
+    ) -> None:
         followed = follow_pods(case.cluster, events)
         self._bindings = followed.positions_of_reaching(LifeStage.ON_NODE)
         self._ends = followed.positions_of_reaching(LifeStage.LEAVING)
@@ -173,7 +207,9 @@ class PastPods:
                 ended=life.ended and life.ended + self._ends[life.uid],
             )
             for life in followed.lives
-            if life.bound is not None and life.position > created_after
+            if life.bound is not None
+            and life.position > created_after
+            and (not well or _has_started_well(life))
         ]
 
     def start_of(self, run: Sequence[PodLife]) -> RunStart:

@@ -3,8 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Finding, Outlook
+from ganger.domain.findings.finding import Finding, Outlook, Stage
 from ganger.history.recent_versions import is_dump
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
@@ -25,9 +27,22 @@ def blame_of(
     if not findings or (logged_in or case).forked_at is not None:
         return Blame()
     try:
-        return _blame_for_not_starting(case, findings, budget, logged_in)
+        blame = _blame_for_not_starting(case, findings, budget, logged_in)
+        return blame if blame.changes or logged_in else _with_untested_changes(case, findings, budget, blame)
     except BudgetExhausted:
         return Blame(limits=(CUT_SHORT,))
+
+
+def _with_untested_changes(
+    case: Case, findings: Sequence[Finding], budget: SearchBudget, tried: Blame
+) -> Blame:
+    stages = {each.stage for each in findings if each.is_blocking}
+    if stages <= {Stage.SCHEDULING} or is_dump(case.cluster, case.state):
+        return tried
+    from ganger.why.blame.untested import untested_blame
+
+    untested = untested_blame(case, findings, budget)
+    return replace(untested, limits=(*tried.limits, *untested.limits))
 
 
 def _blame_for_not_starting(

@@ -37,11 +37,23 @@ def names_of_runs(case: Case, ref: Ref, manifest: Mapping[str, Any] | None) -> l
     if series == ref:
         return [ref]
     log = case.cluster.log
-    unseen = {
+    siblings = {
         subject
         for subject in log.subjects_with_prefix(log_subject_of_job(series))
         if _is_sibling(series.name, ref.name, Ref.parse(subject).name)
     }
+    return [ref, *_newest_names(case, ref, siblings)]
+
+
+def names_in_namespace(case: Case, ref: Ref) -> list[Ref]:
+    """Return up to `MAX_RUNS` names of jobs with the kind and the namespace of `ref`, the newest first."""
+    prefix = log_subject_of_job(ref).removesuffix(ref.name)
+    return _newest_names(case, ref, set(case.cluster.log.subjects_with_prefix(prefix)))
+
+
+def _newest_names(case: Case, ref: Ref, subjects: set[str]) -> list[Ref]:
+    log = case.cluster.log
+    unseen = set(subjects)
     first_positions: dict[str, int] = {}
     until = (case.original or case).state.position
     window = _FIRST_WINDOW
@@ -53,7 +65,7 @@ def names_of_runs(case: Case, ref: Ref, manifest: Mapping[str, Any] | None) -> l
         until = after
         window *= 4
     newest = sorted(first_positions, key=first_positions.__getitem__, reverse=True)[:MAX_RUNS]
-    return [ref, *(Ref(ref.kind, ref.namespace, Ref.parse(subject).name) for subject in newest)]
+    return [Ref(ref.kind, ref.namespace, Ref.parse(subject).name) for subject in newest]
 
 
 def _is_sibling(prefix: str, name: str, other: str) -> bool:

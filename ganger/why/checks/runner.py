@@ -183,6 +183,7 @@ def _unread_kinds_findings(case: Case, stage: Stage, checks: Iterable[Check]) ->
             status=Effect.UNKNOWN,
             summary=(f"{kinds} were not {'all ' if has_some else ''}read",),
             clauses=((unread_kinds_hint(case.state, unread),),),
+            unread_kinds=tuple(kind.name for kind in unread),
         )
 
 

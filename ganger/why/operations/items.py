@@ -47,6 +47,12 @@ class HurtJob(ChangesPart, frozen=True, kw_only=True):
     """The stop or the main cause, in the words of `why`."""
     remedy: HelpfulChange | None = None
     """The first remedy of a job that cannot start. Only the answer about one operation has remedies."""
+    tested: bool = True
+    """False if no trial shows that the change is the cause, as for a webhook that the refusal names."""
+    suspects: tuple[BlamedChange, ...] = ()
+    """For a job with no change to blame: the untested changes since its last good run."""
+    unrecorded_kinds: tuple[str, ...] = ()
+    """For a job with no change to blame: the kinds that bear on its cause, and that the record lacks."""
 
 
 class ListedOperation(ChangesPart, frozen=True, kw_only=True):
@@ -68,6 +74,8 @@ class ListedOperation(ChangesPart, frozen=True, kw_only=True):
     """The jobs that it has hurt."""
     changes: tuple[BlamedChange, ...] = ()
     """Its single changes, the oldest first. Only the answer about one operation has them."""
+    tested: bool = True
+    """False if ganger cannot judge its effect, or the deadline came first. It may then have hurt any job."""
 
 
 class Changes(ChangesPart, frozen=True, kw_only=True):
@@ -82,11 +90,17 @@ class Changes(ChangesPart, frozen=True, kw_only=True):
     operations: tuple[ListedOperation, ...]
     """The operations that have hurt a job, or all if that was asked for. The oldest is first."""
     other_operations: int = 0
-    """How many operations are left out, since no harm was found."""
+    """How many operations are left out, since they have no known victim."""
+    untested_operations: int = 0
+    """How many operations without a victim were not tested, whether they are listed or left out."""
+    is_cut_short: bool = False
+    """Whether the deadline has ended the tests. Then no operation without a victim counts as tested."""
     earlier_operations: tuple[ListedOperation, ...] = ()
     """The operations before the period that have hurt a job in it."""
     unexplained: tuple[HurtJob, ...] = ()
     """The jobs and next runs that cannot start at the end of the period, with no change to blame."""
+    possibly_hurt: tuple[HurtJob, ...] = ()
+    """The jobs with `suspects` that cannot start, or could not for a time. They do not count as harm."""
     unexamined: tuple[str, ...] = ()
     """A sentence for each part that was not examined, as after a deadline. It may hide further harm."""
     notes: tuple[str, ...] = ()

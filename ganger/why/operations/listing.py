@@ -18,7 +18,7 @@ from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.concluding import main_detail_of
-from ganger.why.answer.shown_changes import render_operation
+from ganger.why.answer.shown_changes import render_changes, render_operation
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.blame.operations import operations_since
 from ganger.why.case.case import Case
@@ -29,6 +29,7 @@ from ganger.why.operations.next_runs import blocked_next_runs
 from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.why.operations.stopped_jobs import stopped_jobs
 from ganger.why.operations.stuck_jobs import StuckJobs
+from ganger.why.operations.tested_changes import can_be_judged
 from ganger.why.operations.victims import HarmSearch, OnProgress, Victim
 from ganger.why.operations.waiting_jobs import delayed_jobs
 from ganger.worker.cluster import Cluster
@@ -40,11 +41,19 @@ class _Account:
 
     operation: Operation
     victims: dict[tuple[Ref, JobHarm], Victim] = field(default_factory=dict)
+    is_suspect: bool = False
 
     def add(self, victim: Victim) -> None:
         is_known = victim.harm is not JobHarm.STOPPED and (victim.job, JobHarm.CANNOT_START) in self.victims
         if not is_known:
             self.victims.setdefault((victim.job, victim.harm), victim)
+
+    def is_tested(self, search: HarmSearch) -> bool:
+        if self.victims:
+            return any(each.untested is None for each in self.victims.values())
+        if self.is_suspect or search.was_cut_short:
+            return False
+        return can_be_judged(self.operation, search.refusing_namespaces)
 
     def is_in(self, period: Period) -> bool:
         """A drain belongs to its cordon, so an operation lasts until the last stop that it has caused."""
@@ -83,7 +92,7 @@ def list_changes(
 
 def _all_operations(period: Period, search: HarmSearch, *, with_harmless: bool) -> Changes:
     operations = _read_operations(period.end, period.since.now, search)
-    victims = list(_find_victims(period, operations, search))
+    victims = _all_victims(period, operations, search)
     accounts = _accounts_of(operations, victims)
     visible = [each for each in accounts if each.victims or _is_visible(each.operation, search)]
     in_period = [each for each in visible if each.is_in(period)]
@@ -92,6 +101,8 @@ def _all_operations(period: Period, search: HarmSearch, *, with_harmless: bool) 
     return replace(
         _build_answer(period, [_render_account(each, search) for each in listed], search),
         other_operations=len(in_period) - len(listed),
+        untested_operations=sum(not (each.victims or each.is_tested(search)) for each in in_period),
+        possibly_hurt=tuple(_render_victim(each, search) for each in _possibly_hurt(victims)),
         earlier_operations=tuple(_render_account(each, search) for each in earlier),
         unexplained=tuple(_render_victim(each, search) for each in _unexplained(victims)),
     )
@@ -105,8 +116,17 @@ def _unexplained(victims: Sequence[Victim]) -> Iterator[Victim]:
             yield victim
 
 
+def _possibly_hurt(victims: Iterable[Victim]) -> Iterable[Victim]:
+    """Return the first victim for each job and its suspects."""
+    first: dict[Hashable, Victim] = {}
+    for victim in victims:
+        if suspects := tuple(change.identity for change in victim.suspects.changes):
+            first.setdefault((victim.job, suspects), victim)
+    return first.values()
+
+
 def _one_operation(end: Case, since: Moment | None, position: int, search: HarmSearch) -> Changes:
-    """One event can belong to several operations. A job's own change is one only if it is blamed."""
+    """One event can belong to several operations. A job's own change is one only if it is named."""
     if position > end.state.position:
         raise NotFound(
             f"position {position} is after the end of the period, at position {end.state.position}"
@@ -116,14 +136,20 @@ def _one_operation(end: Case, since: Moment | None, position: int, search: HarmS
     asked = [each for each in operations if _has_change_at(each, position)]
     first = min([event, *(Moment(each.changes[0].position, each.changes[0].at) for each in asked)])
     period = period_until(end, since or Moment(first.position - 1, first.now))
+    victims = _all_victims(period, operations, search)
     accounts = [
         each
-        for each in _accounts_of(operations, _find_victims(period, operations, search))
+        for each in _accounts_of(operations, victims)
         if _has_change_at(each.operation, position) and _is_visible(each.operation, search)
     ]
     if not accounts and not search.is_late():
         raise NotFound(f"no operation has a change at position {position}; `ganger changes --all` lists them")
-    return _build_answer(period, [_render_account(each, search, in_full=True) for each in accounts], search)
+    suspecting = (each for each in victims if position in {one.position for one in each.suspects.changes})
+    return replace(
+        _build_answer(period, [_render_account(each, search, in_full=True) for each in accounts], search),
+        untested_operations=sum(not (each.victims or each.is_tested(search)) for each in accounts),
+        possibly_hurt=tuple(_render_victim(each, search) for each in _possibly_hurt(suspecting)),
+    )
 
 
 def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operation]:
@@ -133,6 +159,12 @@ def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operatio
     except BudgetExhausted:
         search.note_late("the changes")
         return []
+
+
+def _all_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> list[Victim]:
+    victims = list(_find_victims(period, operations, search))
+    search.was_cut_short = any(search.unexamined()) and search.is_late()
+    return victims
 
 
 def _find_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> Iterator[Victim]:
@@ -187,6 +219,8 @@ def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> 
         for account in blamed:
             if not _is_dip(account.operation, [each.operation for each in blamed]):
                 account.add(victim)
+        for operation in victim.suspects.operations:
+            account_of(operation).is_suspect = True
     return sorted(accounts, key=lambda each: each.operation.changes[0].position)
 
 
@@ -220,6 +254,7 @@ def _build_answer(period: Period, operations: Sequence[ListedOperation], search:
         until=_render_moment(period.until),
         any_hurt=bool(harms - MINOR_HARMS),
         operations=tuple(operations),
+        is_cut_short=search.was_cut_short,
         unexamined=(*search.unexamined(), *unrecorded_parts(period)),
         notes=(*search.notes(), *notes_on(period)),
     )
@@ -230,6 +265,7 @@ def _render_account(account: _Account, search: HarmSearch, *, in_full: bool = Fa
     shown = render_operation(operation, Audience("", search.sees))
     order = list(JobHarm)
     victims = sorted(account.victims.values(), key=lambda each: (order.index(each.harm), each.job.key))
+    is_tested = account.is_tested(search)
     return ListedOperation(
         position=shown.position,
         since=rfc3339_micro(operation.changes[0].at),
@@ -238,7 +274,8 @@ def _render_account(account: _Account, search: HarmSearch, *, in_full: bool = Fa
         summary=shown.summary,
         taken_back=None if operation.taken_back is None else rfc3339_micro(operation.taken_back),
         hurt=tuple(_render_victim(each, search, with_remedy=in_full) for each in victims),
-        changes=shown.changes if in_full else (),
+        changes=tuple(replace(each, tested=is_tested) for each in shown.changes) if in_full else (),
+        tested=is_tested,
     )
 
 
@@ -254,6 +291,9 @@ def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = Fa
         at=_render_moment(victim.at),
         cause="; ".join(audience.render(each) for each in (victim.cause, victim.detail) if each),
         remedy=None if remedy is None else render_remedies([remedy], audience)[0],
+        tested=victim.untested is None,
+        suspects=render_changes(victim.suspects, audience),
+        unrecorded_kinds=tuple(victim.unrecorded_kinds),
     )
 
 

@@ -24,10 +24,12 @@ from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
 from ganger.why.answer.concluding import main_detail_of, shown_findings_and_prospect
+from ganger.why.blame.refusers import refusers_of
 from ganger.why.blame.search import CUT_SHORT, blame_of
+from ganger.why.blame.untested import unrecorded_kinds
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case
-from ganger.why.case.kueue.retries import case_at_next_try, deactivation_time
+from ganger.why.case.kueue.retries import case_at_next_try, deactivation_time, was_rejected_by_check
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -146,12 +148,14 @@ class StuckJobs:
             self.waiting.append(WaitingJob(job, case.state, findings))
         if prospect is not None and prospect.outlook is Outlook.UNKNOWN and harm is JobHarm.CANNOT_START:
             self._search.undecided.append(job)
-        if prospect is None or prospect.outlook is not Outlook.STUCK:
+        is_rejected = was_rejected_by_check(case)
+        if prospect is None or not (is_rejected or prospect.outlook is Outlook.STUCK):
             return None
         cause = shown[0].summary
         if any(each.cause == cause and self._holds_at(each, case.now) for each in self._found[job]):
             return None
-        blame = _blame_once_for_equal_jobs(case, self._search) if prospect.needs_repair else Blame()
+        needs_repair = is_rejected or prospect.needs_repair
+        blame = _blame_once_for_equal_jobs(case, self._search) if needs_repair else Blame()
         if CUT_SHORT in blame.limits:
             self._search.note_doubts(job, [CUT_SHORT])
             return None
@@ -159,8 +163,21 @@ class StuckJobs:
             return None
         at = Moment(case.state.position, case.now)
         victim = Victim(job, harm, at, cause, blame.operations, detail=main_detail_of(shown[0]))
+        if not (blame.changes and blame.is_tested):
+            victim = self._without_trial(victim, blame, case, findings)
         self._found[job].append(victim)
         return victim
+
+    def _without_trial(self, victim: Victim, blame: Blame, case: Case, findings: Sequence[Finding]) -> Victim:
+        """Add what is known of a job that no trial explains."""
+        if blame.changes and blame.is_harm:
+            return victim._replace(untested=blame)
+        if refusers_of(case, findings):
+            self._search.refusing_namespaces.add(victim.job.namespace)
+        suspects = blame if blame.changes else None
+        return victim._replace(
+            operations=(), untested=suspects, unrecorded_kinds=unrecorded_kinds(case, findings)
+        )
 
     def _holds_at(self, victim: Victim, time: int) -> bool:
         """Whether the victim's operations are in effect at `time`. That none was found holds for a day."""
@@ -193,7 +210,7 @@ def _blame_once_for_equal_jobs(case: Case, search: HarmSearch) -> Blame:
         return blame_of(alone, findings, search.new_budget())
 
     shared = representative_case(case).cached(search_blame, blame_of)
-    if shared.changes and not any(change.ref.namespace for change in shared.changes):
+    if shared.is_tested and shared.changes and not any(change.ref.namespace for change in shared.changes):
         return shared
     return case.cached(search_blame, blame_of)
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, TypeAlias, TypeVar
 
-from ganger.domain.findings.changes import Operation
+from ganger.domain.findings.changes import Blame, Operation
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import first_few
@@ -30,6 +30,13 @@ class Victim(NamedTuple):
     operations: tuple[Operation, ...]
     first_remedy: Callable[[SearchBudget], Remedy | None] | None = None
     detail: Phrase = ()
+    untested: Blame | None = None
+    """The blame, if no trial has tested it. Its changes are only suspects unless they are in `operations`."""
+    unrecorded_kinds: Sequence[str] = ()
+
+    @property
+    def suspects(self) -> Blame:
+        return Blame() if self.untested is None or self.operations else self.untested
 
 
 class HarmSearch:
@@ -43,6 +50,8 @@ class HarmSearch:
         self.on_progress = on_progress
         self.sentences: list[str] = []
         self.undecided: list[Ref] = []
+        self.refusing_namespaces: set[str] = set()
+        self.was_cut_short = False
         self._late_parts: list[str] = []
         self._jobs_by_reason: defaultdict[str, dict[str, None]] = defaultdict(dict)
 

@@ -2,10 +2,12 @@
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
+from itertools import product
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.wording import by_count, count_noun, first_few
+from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
+from ganger.why.answer.shown_changes import NOT_TESTED_MARK, change_lines
 from ganger.why.operations.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 
 EARLIER_HEADING: Final = "Earlier changes that hurt a job in this period"
@@ -42,10 +44,22 @@ class SameHarm(NamedTuple):
         return self.first.harm in MINOR_HARMS
 
     def describe(self, *, names_all: bool = False) -> str:
+        """Return the harm, and whether its link to the operation is untested."""
+        return self.describe_harm(names_all=names_all) + ("" if self.first.tested else NOT_TESTED_MARK)
+
+    def describe_harm(self, *, names_all: bool = False) -> str:
         """Return `ml/a, ml/b cannot start`. Of many jobs, it names the first few."""
         keys = [Ref.parse(each).key for each in self.subjects]
         sentence = by_count(len(keys), *_HARM_SENTENCES[self.first.harm])
         return sentence.format(", ".join(keys) if names_all else first_few(keys, _MOST_NAMES))
+
+
+class Suspicion(NamedTuple):
+    """A `heading` about the jobs with these `subjects`, and a line for each change that may be the cause."""
+
+    heading: str
+    subjects: Sequence[str]
+    changes: Sequence[str]
 
 
 def _distinct_subjects(jobs: Iterable[HurtJob]) -> list[str]:
@@ -58,7 +72,8 @@ def group_by_harm(operation: ListedOperation) -> list[SameHarm]:
 
 
 def _by_harm(hurt: Sequence[HurtJob]) -> list[SameHarm]:
-    groups = ([each for each in hurt if each.harm is harm] for harm in JobHarm)
+    keys = product(JobHarm, (True, False))
+    groups = ([each for each in hurt if (each.harm, each.tested) == key] for key in keys)
     return [SameHarm(jobs) for jobs in groups if jobs]
 
 
@@ -67,7 +82,7 @@ def group_by_cause(operation: ListedOperation) -> list[SameHarm]:
     groups: dict[object, list[HurtJob]] = {}
     for same in group_by_harm(operation):
         for job in same.jobs:
-            groups.setdefault((job.harm, job.cause, job.remedy), []).append(job)
+            groups.setdefault((job.harm, job.tested, job.cause, job.remedy), []).append(job)
     return [SameHarm(jobs) for jobs in groups.values()]
 
 
@@ -118,12 +133,38 @@ class ChangesWording:
         """Say how many operations of the period have hurt how many jobs."""
         operations = self._answer.operations
         if clauses := list(_count_victims(operations)):
-            result = ", and ".join(clauses)
-        elif count := len(operations) + self._answer.other_operations:
-            result = f"no harm found in {count_noun(count, 'change')}"
+            result = self._qualified(", and ".join(clauses))
         else:
-            result = "no change found"
-        return f"From {self.period()}: {self._qualified(result)}."
+            result = self._result_without_victims()
+        return f"From {self.period()}: {result}."
+
+    def _result_without_victims(self) -> str:
+        untested = self._untested("change")
+        if tested := self._tested_count():
+            result = self._qualified(f"no harm found in {count_noun(tested, 'tested change')}")
+            return f"{result}; {self._untested('other change')}" if untested else result
+        if untested:
+            return untested
+        if self._answer.is_cut_short:
+            return "no change was tested before the deadline"
+        return self._qualified("no change found")
+
+    def _tested_count(self) -> int:
+        """Count the operations without victims that were tested."""
+        answer = self._answer
+        listed = sum(not each.hurt for each in answer.operations)
+        return listed + answer.other_operations - answer.untested_operations
+
+    def _untested(self, noun: str) -> str:
+        count = self._answer.untested_operations
+        if not count:
+            return ""
+        return f"{count_noun(count, noun)} {by_count(count, 'was', 'were')} {self._why_untested(count)}"
+
+    def _why_untested(self, count: int) -> str:
+        if self._answer.is_cut_short:
+            return "not tested fully before the deadline"
+        return f"not tested, since ganger cannot judge {by_count(count, 'it', 'them')}"
 
     def when(self, operation: ListedOperation) -> str:
         """Return `21:02-21:20`, or only one time if the operation ended in the same minute."""
@@ -140,34 +181,68 @@ class ChangesWording:
         return f"{moment:%H:%M}" if is_unique else _with_day(moment)
 
     def what(self, operation: ListedOperation) -> str:
+        mark = "" if operation.tested or operation.hurt else NOT_TESTED_MARK
         if operation.taken_back is None:
-            return operation.summary
-        return f"{operation.summary} (taken back at {self.time(operation.taken_back)})"
+            return operation.summary + mark
+        return f"{operation.summary} (taken back at {self.time(operation.taken_back)}){mark}"
 
-    def no_harm(self) -> str:
-        return self._qualified("no harm found")
+    def no_harm(self, operation: ListedOperation) -> str:
+        """Say what is known of an operation without victims."""
+        return self._qualified("no harm found") if operation.tested else self._why_untested(1)
+
+    def suspicions(self) -> Iterator[Suspicion]:
+        """Yield the jobs with untested suspects. Jobs with the same harm and suspects share an entry."""
+        groups: dict[tuple[JobHarm, tuple[str, ...]], list[HurtJob]] = {}
+        for job in self._answer.possibly_hurt:
+            lines = tuple(each.describe(self.time) for each in change_lines(job.suspects))
+            groups.setdefault((job.harm, lines), []).append(job)
+        for (_, lines), jobs in groups.items():
+            same = SameHarm(jobs)
+            changes = by_count(len(lines), "this change", "these changes")
+            yield Suspicion(f"{same.describe_harm()}, perhaps because of {changes}:", same.subjects, lines)
 
     def unexplained(self) -> str:
         """Name the stuck jobs for which no change is to blame; empty if there are none."""
         answer = self._answer
         victims = {job.job for each in answer.operations for job in each.hurt}
+        unexplained = [each for each in answer.unexplained if not each.suspects]
         sentences = []
-        if others := _by_harm([each for each in answer.unexplained if each.job not in victims]):
-            lead = "No examined change" if answer.unexamined else "No change"
+        if others := _by_harm([each for each in unexplained if each.job not in victims]):
+            lead = self._no_change()
             sentences.append(f"{lead} explains why {', or why '.join(each.describe() for each in others)}.")
-        hurt = _by_harm([each for each in answer.unexplained if each.job in victims])
+        hurt = _by_harm([each for each in unexplained if each.job in victims])
         sentences += (
             f"Now {each.describe()}, and no change was found whose undoing would help." for each in hurt
         )
-        return " ".join(sentences)
+        return " ".join((*sentences, *self._unrecorded_kinds()))
+
+    def _no_change(self) -> str:
+        answer = self._answer
+        if answer.unexamined:
+            return "No examined change"
+        is_partial = answer.untested_operations or any(each.unrecorded_kinds for each in answer.unexplained)
+        return "No tested change" if is_partial else "No change"
+
+    def _unrecorded_kinds(self) -> Iterator[str]:
+        jobs_by_kinds: dict[tuple[str, ...], list[str]] = {}
+        for each in self._answer.unexplained:
+            if each.unrecorded_kinds:
+                jobs_by_kinds.setdefault(each.unrecorded_kinds, []).append(Ref.parse(each.job).key)
+        for kinds, jobs in jobs_by_kinds.items():
+            names = " and ".join(map(plural, kinds))
+            yield f"The record lacks {names}, whose changes may explain {first_few(jobs, _MOST_NAMES)}."
 
     def others(self) -> str:
         """Count the operations without victims; empty if there are none, or the headline counts them."""
-        operations = self._answer.operations
-        count = self._answer.other_operations + sum(not each.hurt for each in operations)
-        if not count or not any(each.hurt for each in operations):
+        if not any(each.hurt for each in self._answer.operations):
             return ""
-        return f"{count_noun(count, 'other change')}: {self.no_harm()}."
+        sentences = []
+        if count := self._tested_count():
+            tested = f"{count_noun(count, 'other change')} {by_count(count, 'was', 'were')} tested"
+            sentences.append(f"{tested}: {self._qualified('no harm found')}.")
+        if untested := self._untested("other change"):
+            sentences.append(f"{untested}.")
+        return " ".join(sentences)
 
     def limits(self) -> Iterator[str]:
         """Yield a sentence for each part that was not examined, and then the notes."""

@@ -177,7 +177,7 @@ class _RemedyTests:
 
     def _with_undo_remedy(self, findings: list[Finding], blame: Blame) -> list[Finding]:
         """Add the remedy that undoes the blamed changes. It is tested even if the budget is spent."""
-        if not blame.changes or blame.harm is BlamedHarm.PREEMPTED:
+        if not (blame.changes and blame.is_tested) or blame.harm is BlamedHarm.PREEMPTED:
             return findings
         from ganger.why.remedies.undo_remedy import with_remedies_for_changes
 

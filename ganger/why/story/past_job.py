@@ -5,6 +5,8 @@ from collections.abc import Hashable, Iterable, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
+from msgspec import structs
+
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Blame
 from ganger.domain.findings.codes import Code
@@ -391,7 +393,7 @@ def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
         return Blame(limits=("a plugin of the scheduler cannot be used",))
     if error := budget.failures.get("changes"):
         return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
-    return blame if CUT_SHORT in blame.limits else Blame(blame.changes, operations=blame.operations)
+    return blame if CUT_SHORT in blame.limits else structs.replace(blame, limits=())
 
 
 def _findings_with_holders(case: Case) -> list[Finding]:

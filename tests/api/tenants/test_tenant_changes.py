@@ -43,7 +43,7 @@ def test_tenant_does_not_learn_which_service_of_another_namespace_grew(api, tmp_
     (whole,) = api.get(WHY, **bearer("root"))["changes"]
     (shown,) = api.get(WHY, **bearer("ada"))["changes"]
     assert "/zzteam/web" in whole["object"]
-    assert {name for name, value in shown.items() if value} == {"time", "action", "text", "summary"}
+    assert {name for name, value in shown.items() if value} == {"time", "action", "text", "summary", "tested"}
     for url in VIEWS:
         text = api.client.get(url, headers=bearer("ada")).text
         assert "in another namespace got more Pods" in text, url

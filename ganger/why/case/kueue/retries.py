@@ -6,6 +6,7 @@ That hides what kept the job from running, so blame and remedies judge the job a
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.reporters.disruptions import may_precede_admission
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import condition_of, stored_workload_manifest
@@ -22,12 +23,19 @@ def deactivation_time(case: Case) -> int | None:
     return parse_time_or(evicted.get("lastTransitionTime"), case.now)
 
 
+def was_rejected_by_check(case: Case) -> bool:
+    """Whether an AdmissionCheck has deactivated the job. No copy shows what it would say at the next try."""
+    if deactivation_time(case) is None:
+        return False
+    return may_precede_admission(condition_of(stored_workload_manifest(case) or {}, "Evicted")["reason"])
+
+
 def is_set_aside(case: Case) -> bool:
     if (queued := queued_workload(case)) is None:
         return False
     causes = {stop.cause for stop in queued.admission.stops}
     if "deactivated" in causes:
-        return deactivation_time(case) is not None
+        return deactivation_time(case) is not None and not was_rejected_by_check(case)
     return "backoff" in causes
 
 

@@ -1,0 +1,73 @@
+"""Blame without a trial: what differs since a job's last good run, where no copy can show the effect.
+
+ganger runs no webhook, policy, admission check or container. So it only names a change of what has refused
+the job, and how the job differs from that run. A change is harm only if the job equals that run.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from ganger.domain.describing.operations import join_changes
+from ganger.domain.findings.changes import Blame, Change
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Finding, Stage
+from ganger.domain.kube.wording import plural
+from ganger.why.blame.last_run import last_good_run, last_good_run_of_equal_job
+from ganger.why.blame.operations import lasting_changes
+from ganger.why.blame.refusers import Refuser, refusers_of
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import SearchBudget
+
+_FAULTS_OF_NODES: Final = (Code.STARTUP_NODE_GONE, Code.STARTUP_NODE_NOT_READY, Code.STARTUP_NODE_REBOOTED)
+_FAILURES: Final = (Code.CONTROLLER_FAILED, Code.CONTROLLER_CHILD_FAILED)
+"""The Pods of a failed job may be gone. If they had started well, the job is its own last good run."""
+
+
+def untested_blame(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
+    """Return the suspects of a refusal or of a failed start. Raises BudgetExhausted."""
+    if refusers := refusers_of(case, findings):
+        return _blame_for_refusal(case, refusers, budget)
+    if not any(map(_may_fail_at_start, findings)):
+        return Blame()
+    budget.raise_if_stopped()
+    run = last_good_run(case)
+    return Blame() if run is None else _name_changes(run.differences)
+
+
+def unrecorded_kinds(case: Case, findings: Sequence[Finding]) -> list[str]:
+    """Return the kinds that the record lacks, and whose change could be the cause of the first finding."""
+    if refusers := refusers_of(case, findings):
+        return _unrecorded_kinds_of(case, refusers)
+    return [kind for each in findings if each.stage is findings[0].stage for kind in each.unread_kinds]
+
+
+def _unrecorded_kinds_of(case: Case, refusers: Iterable[Refuser]) -> list[str]:
+    return list(dict.fromkeys(each.kind.kind.name for each in refusers if not case.has_read_kind(each.kind)))
+
+
+def _may_fail_at_start(finding: Finding) -> bool:
+    if finding.stage is Stage.STARTUP:
+        return finding.needs_change and finding.code not in _FAULTS_OF_NODES
+    return finding.code in _FAILURES
+
+
+def _blame_for_refusal(case: Case, refusers: Sequence[Refuser], budget: SearchBudget) -> Blame:
+    logged = lasting_changes(case, budget.raise_if_stopped).changes
+    suspects = {change.identity: change for each in refusers for change in each.changes_among(logged)}
+    run = last_good_run(case)
+    if suspects and (run is None or run.differences):
+        budget.raise_if_stopped()
+        run = last_good_run_of_equal_job(case) or run
+    kinds = ", ".join(map(plural, _unrecorded_kinds_of(case, refusers)))
+    limits = (f"the record lacks {kinds}",) if kinds else ()
+    if run is None:
+        return _name_changes(suspects.values(), limits)
+    since_run = [change for change in suspects.values() if change.position > run.position]
+    return _name_changes([*since_run, *run.differences], limits, is_harm=not run.differences)
+
+
+def _name_changes(changes: Iterable[Change], limits: tuple[str, ...] = (), *, is_harm: bool = False) -> Blame:
+    named = tuple(sorted(changes, key=lambda change: change.position))
+    if not named:
+        return Blame(limits=limits)
+    return Blame(named, limits, tuple(join_changes(named)), is_tested=False, is_harm=is_harm)
