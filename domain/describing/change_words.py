@@ -14,7 +14,7 @@ from ganger.domain.findings.changes import (
 )
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.taints import format_taint, parse_taint
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.workloads.kind_traits import traits_of
 
 _LONGEST_VALUE: Final = 160
@@ -42,11 +42,26 @@ def describe_action(change: Change) -> str:
             # The event is a creation or an edit. The Pods may have started much later.
             is_new_gang = change.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name) and not change.pods_before
             return f"had {pods} created" if is_new_gang else f"grew from {change.pods_before} to {pods}"
+        case Action.ROLLED_OUT:
+            return _describe_rollout(change)
         case Action.RESUBMITTED:
             run = "its last good run" if change.is_last_run_good else "its last run"
             return f"{run} {_compare_with_last_run(change.fields[0])}"
         case unknown:
             assert_never(unknown)
+
+
+def _describe_rollout(change: Change) -> str:
+    differences = [_describe_new_value(field) for field in change.fields]
+    return f"rolled out new Pods with {first_few(differences)}" if differences else "rolled out new Pods"
+
+
+def _describe_new_value(field: FieldChange) -> str:
+    name = "image" if field.path[-1] == "image" else field_name(field.path[1:])
+    if field.after is None:
+        return f"no {name}"
+    instead = "" if field.before is None else f" instead of {format_value(field.before)}"
+    return f"{name} {format_value(field.after)}{instead}"
 
 
 def _compare_with_last_run(field: FieldChange) -> str:

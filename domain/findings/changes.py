@@ -38,6 +38,8 @@ class Action(enum.StrEnum):
     DELETED = "deleted"
     GREW = "grew"
     """A service came, or got more Pods. With a field, such as `requests.cpu`, its Pods got larger."""
+    ROLLED_OUT = "rolledOut"
+    """A service began to replace its Pods. The fields are those in which the new Pods differ."""
     RESUBMITTED = "resubmitted"
     """A job differs from its last run that started."""
 
@@ -57,9 +59,11 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     manifest: Manifest | None = None
     """The object that was created or deleted."""
     pods: tuple[str, ...] = ()
-    """The keys of the Pods by which a service grew, or that got larger."""
+    """The keys of the Pods by which a service grew, or that got larger, or that differ by a rollout."""
     rollout: tuple[tuple[str, int], ...] = ()
-    """For larger Pods: each node that got one, and the time of its first, even if that Pod is gone."""
+    """For larger Pods or a rollout: the nodes that got such a Pod, with the times, even if it is gone."""
+    old_nodes: tuple[tuple[str, str], ...] = ()
+    """For a rollout: the key of each Pod that it has moved, and the node of the old Pod."""
     pods_before: int = 0
     """How many Pods that service had before."""
     pods_after: int = 0
@@ -82,12 +86,22 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """The keys of the Pods without a controller that differ from that run."""
 
     @property
+    def is_of_service(self) -> bool:
+        return self.action in (Action.GREW, Action.ROLLED_OUT)
+
+    @property
+    def adds_pods(self) -> bool:
+        return self.action is Action.GREW and not self.fields
+
+    @property
     def enlarges_pods(self) -> bool:
         return self.action is Action.GREW and bool(self.fields)
 
     @property
     def identity(self) -> Hashable:
         """A key that is equal for the same change, whenever and for whichever job it was read."""
+        if self.action is Action.ROLLED_OUT:  # the same edit can also add Pods
+            return self.position, self.ref, self.action
         return self.position, self.ref, self.fields[0].path if self.fields else None
 
 

@@ -55,6 +55,14 @@ class ShrinkPod(msgspec.Struct, frozen=True):
     quantity: str
 
 
+class RestorePod(msgspec.Struct, frozen=True):
+    """An edit that makes a running Pod like the Pod that a rollout has replaced. `node` moves it."""
+
+    key: str
+    rewrite: Rewrite
+    node: str | None = None
+
+
 class SubmitAgain(msgspec.Struct, frozen=True):
     """An edit that deletes a job, and submits it again with the other edits of the request.
 
@@ -72,5 +80,12 @@ class Configure(msgspec.Struct, frozen=True):
 
 
 Edit: TypeAlias = (
-    PutObject | DeleteObject | ChangeObject | RecreateObjects | ShrinkPod | SubmitAgain | Configure
+    PutObject
+    | DeleteObject
+    | ChangeObject
+    | RecreateObjects
+    | ShrinkPod
+    | RestorePod
+    | SubmitAgain
+    | Configure
 )

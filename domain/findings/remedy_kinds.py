@@ -138,6 +138,7 @@ class Fix:
     RETRY: Final = RemedyKind("retry", Harm.NOTHING)
     RUN_NOW: Final = RemedyKind("runNow", Harm.NOTHING)
     SCALE: Final = RemedyKind("scale", Harm.NOTHING)
+    ROLL_BACK: Final = RemedyKind("rollBack", Harm.NOTHING)
     SCALE_BACK: Final = RemedyKind("scaleBack", Harm.NOTHING)
     SCALE_UP: Final = RemedyKind("scaleUp", Harm.MORE_NODES)
     SELECT_NAMESPACE: Final = RemedyKind("selectNamespace", Harm.LIFTS_POLICY)

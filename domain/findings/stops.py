@@ -123,6 +123,8 @@ class Stop(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     pod_uid: str = ""
     node: str = ""
     """The node of that Pod."""
+    bound: int | None = None
+    """When that Pod got its node."""
     pods: tuple[str, ...] = ()
     """The names of all Pods that ended in this stop."""
     uids: tuple[str, ...] = ()

@@ -12,6 +12,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.recent_versions import is_dump
 from ganger.worker.cluster import Cluster
 
@@ -30,6 +31,18 @@ def find_preemptor(cluster: Cluster, state: State, names: Sequence[str], positio
     if subject is None:
         return None
     return _job_of(cluster, subject, position) or _job_of(cluster, subject, state.position) or subject
+
+
+def nominated_preemptor(cluster: Cluster, stop: Stop, until: int) -> str | None:
+    """Return the only job that was nominated to the node of a preemption, whose Event can be missing."""
+    first = max(cluster.log.position_before_start() + 1, stop.position - _NEAR_EVENTS)
+    jobs = set()
+    for stored in cluster.log.events_at_positions(range(first, min(stop.position + _NEAR_EVENTS, until) + 1)):
+        if stored.type == ev.PodNominated.__name__ and abs(stored.at - stop.at) <= LOG_DELAY_US:
+            nomination = EVENT_READER.decode_event(stored.type, stored.line).payload
+            if isinstance(nomination, ev.PodNominated) and nomination.node == stop.node:
+                jobs.add(_job_of(cluster, f"Pod/{nomination.pod}", stored.position))
+    return jobs.pop() if len(jobs) == 1 else None
 
 
 def _subjects_named(cluster: Cluster, state: State, names: Sequence[str], position: int) -> Iterator[str]:

@@ -70,7 +70,7 @@ class _LoggedObject(NamedTuple):
 
 def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
     """Return the stops of the newest job, group or Pod with this name, up to `state`. It may be deleted."""
-    view = _view_with_stops(cluster, state, job)
+    view = view_of_run(cluster, state, job)
     known = _stops_by_job(state)
     if view.ref not in known:
         known[view.ref] = _StopReader(cluster, state, view).read()
@@ -79,7 +79,7 @@ def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
 
 def life_of_job(cluster: Cluster, state: State, job: Ref) -> tuple[JobLife, JobStops]:
     """Return the life of the job of `stops_of_job`, with these stops. It reads the events of all its Pods."""
-    return _StopReader(cluster, state, _view_with_stops(cluster, state, job)).read_life()
+    return _StopReader(cluster, state, view_of_run(cluster, state, job)).read_life()
 
 
 @once_per_state
@@ -87,15 +87,15 @@ def _stops_by_job(_: State) -> dict[Ref, JobStops]:
     return {}
 
 
-def _view_with_stops(cluster: Cluster, state: State, job: Ref) -> JobView:
+def view_of_run(cluster: Cluster, state: State, job: Ref) -> JobView:
     """Return the view of a job. A job's only gang stands for the job, and a CronJob for its newest Job."""
     if job.kind in (POD.name, *_GROUP_KINDS) and job.key not in records_of(state, job.kind):
         return JobView(job)
     view = view_of(state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
     if job.kind == "CronJob" and len(view.parts) > 1:
-        return _view_with_stops(cluster, state, max(view.parts[1:], key=_creation_time).ref)
+        return view_of_run(cluster, state, max(view.parts[1:], key=_creation_time).ref)
     if job.kind in _GROUP_KINDS and view.parts:
-        return _view_with_stops(cluster, state, view.parts[0].ref)
+        return view_of_run(cluster, state, view.parts[0].ref)
     return view
 
 

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.changes import Action, Change, Operation
+from ganger.domain.findings.changes import Change, Operation
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
@@ -57,7 +57,7 @@ class JobNeeds:
     def is_concerned_by(self, change: Change) -> bool:
         """Return False for other namespaces, other pools of nodes, and labels that nothing names."""
         if change.kind != NODE.name:
-            return change.action is Action.GREW or namespace_concerned_by(change) in ("", self.namespace)
+            return change.is_of_service or namespace_concerned_by(change) in ("", self.namespace)
         match change.fields[0].path if change.fields else ():
             case ("metadata", "labels" | "annotations", str(key)):
                 name = canonical_json(key)

@@ -288,12 +288,12 @@ class Batch:
             self._changed["Pod", key] = {**stored, "status": status}
             self._finish_group_deletion(POD_GROUP, pod.group)
 
-    def resize_pod(self, key: str, manifest: dict[str, Any]) -> None:
-        """Give a Pod a manifest with other requests, without admission. It keeps its node and its group."""
+    def rewrite_pod(self, key: str, manifest: dict[str, Any], node: str | None = None) -> None:
+        """Give a Pod another manifest, without admission. It keeps its group, and by default its node."""
         pod = self._state.pods[key]
         self._record_change(POD, key, manifest)
         body = msgspec.Raw(canonical_json(manifest))
-        self.payloads.append(ev.PodUpdated(key=key, group=pod.group, node=pod.node, object=body))
+        self.payloads.append(ev.PodUpdated(key=key, group=pod.group, node=node or pod.node, object=body))
 
     def replace_without_admission(self, kind: Kind, key: str, manifest: dict[str, Any]) -> None:
         """Replace an existing object with its status, as a simulated controller does: without admission.

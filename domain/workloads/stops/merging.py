@@ -416,6 +416,7 @@ def _stops_of_groups(
             pod=life.name,
             pod_uid=life.uid,
             node=life.node,
+            bound=life.bound,
             pods=tuple(sorted({each.name for each in ended})),
             uids=tuple(dict.fromkeys(each.uid for each in ended)),
             ended_uids=tuple(dict.fromkeys(each.uid for each in (*final, *deleted))),

@@ -132,7 +132,7 @@ class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     """The subject of the changed object. None if the reader may not see the object."""
     action: str
     """`created`, `updated` or `deleted`; `grew` for a service that came, or got more or larger Pods;
-    `resubmitted` for a job that differs from its last run."""
+    `rolledOut` for a service's rollout; `resubmitted` for a job that differs from its last run."""
     field: str | None = None
     """The path of the changed field. None if the object changed as a whole, or is hidden."""
     before: Any = None

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Action, Blame, Change, Operation
+from ganger.domain.findings.changes import Action, Blame, BlamedHarm, Change, Operation
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few
@@ -46,6 +46,8 @@ def render_changes(blame: Blame, audience: Audience) -> tuple[BlamedChange, ...]
     for operation in filter(None, (_visible_part(each, audience) for each in blame.operations)):
         if blamed := _among(blame.changes, operation.changes):
             summary = _summary_for_job(operation, blamed, audience)
+            if blame.harm is BlamedHarm.PREEMPTED:
+                summary += "; that led to the preemption"
             entries += _render_visible_changes(blamed, operation, summary, audience)
     entries = [replace(each, tested=blame.is_tested) for each in entries]
     return tuple(sorted(entries, key=lambda each: (each.time, each.position or 0)))
@@ -143,6 +145,8 @@ def _render_hidden_change(change: Change, audience: Audience) -> BlamedChange:
     verb = f"was {change.action.value}"
     if change.enlarges_pods:
         verb = "got larger" if change.ref.kind == "Pod" else "got larger Pods"
+    elif change.action is Action.ROLLED_OUT:
+        verb = "rolled out new Pods"
     elif change.action is Action.GREW:
         verb = "was created" if change.ref.kind == "Pod" else "got more Pods"
     text = audience.render((change.ref, f" {verb}"))

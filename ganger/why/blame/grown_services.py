@@ -1,4 +1,4 @@
-"""Finds the services that came or grew in the last seven days. A service is a job whose Pods never end.
+"""Finds the services that came, grew or rolled out in the last seven days. A service's Pods never end.
 
 If the log has the service's object, its number of wanted Pods shows the growth. Otherwise, as for a
 DaemonSet, the Pods show it: a Pod that replaced another counts as old as that one. A service also grows
@@ -20,6 +20,7 @@ from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.domain.workloads.jobs.registry import READERS, readers_in
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
 from ganger.why.blame.larger_pods import Resize, differ_from_templates, enlargements_of, template_resizes
+from ganger.why.blame.rollouts import rollouts_of, template_edits
 from ganger.why.blame.service_pods import OLD, DatedPod, Moment, dated_pods
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
@@ -49,7 +50,7 @@ class _Growth(NamedTuple):
 
 
 def growths_of_services(case: Case, week: RecentVersions, *, of_all: bool = False) -> list[Change]:
-    """Return the growths in `week`, the oldest first, with those that were taken back or got no node.
+    """Return the growths and rollouts in `week`, the oldest first, also if taken back or without a node.
 
     `of_all` includes the services that have no new Pod on a node now, as far as the log has their objects.
     """
@@ -60,6 +61,7 @@ def growths_of_services(case: Case, week: RecentVersions, *, of_all: bool = Fals
     kinds |= {service: kind for service in services if (kind := _kind_with_wanted_pods(case, service))}
     changes: list[Change] = []
     edits: dict[Ref, list[Resize]] = {}
+    rollout_edits: dict[Ref, list[Moment]] = {}
     followed = {service: pods for service, pods in services.items() if service not in kinds}
     for service, kind in kinds.items():
         versions = list(week.of_objects(kind, [service.key]))
@@ -71,11 +73,16 @@ def growths_of_services(case: Case, week: RecentVersions, *, of_all: bool = Fals
         reader = readers_in(case.state)[kind]
         edits[service] = list(template_resizes(reader, versions))
         stored = case.state.read_objects.get(kind, {}).get(service.key)
-        if edits[service] or (stored and differ_from_templates(reader, stored.manifest, bound)):
+        rollout_edits[service] = list(template_edits(versions))
+        is_edited = edits[service] or rollout_edits[service]
+        if is_edited or (stored and differ_from_templates(reader, stored.manifest, bound)):
             followed[service] = pods or list(case.for_other_job(service).job.pods if stored else ())
     for service, lives in dated_pods(case, week, followed).items():
         week.stop()
-        changes += enlargements_of(kinds.get(service, service.kind), service, lives, edits.get(service, ()))
+        kind = kinds.get(service, service.kind)
+        enlargements = enlargements_of(kind, service, lives, edits.get(service, ()))
+        changes += enlargements
+        changes += rollouts_of(kind, service, lives, rollout_edits.get(service, ()), enlargements)
         if service not in kinds:
             changes += _changes_by_pods(week, service, lives)
     return sorted(changes, key=lambda change: change.position)

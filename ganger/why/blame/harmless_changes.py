@@ -19,6 +19,9 @@ def has_started_despite(case: Case, changes: Sequence[Change]) -> bool:
     start = start_of_last_equal_run(case)
     if start is None or not all(comes_before(change, start) for change in changes):
         return False
+    arrivals = [at for change in changes if change.action is Action.ROLLED_OUT for _, at in change.rollout]
+    if arrivals and case.cluster.log.position_at(max(arrivals)) > start.first_binding:
+        return False
     growths = [change for change in changes if change.action is Action.GREW]
     if not growths:
         return True
@@ -34,7 +37,7 @@ def follow_deactivation(case: Case, changes: Sequence[Change]) -> bool:
 
 def comes_before(change: Change, start: RunStart) -> bool:
     """Whether a run met a change. A quota or a policy does not stop the Pods that exist already."""
-    is_about_nodes = change.kind == "Node" or change.action is Action.GREW
+    is_about_nodes = change.kind == "Node" or change.is_of_service
     return change.position < (start.first_binding if is_about_nodes else start.first_creation)
 
 

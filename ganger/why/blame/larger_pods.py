@@ -8,7 +8,7 @@ explains a rise, that edit gives it its time and its writer.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -21,18 +21,13 @@ from ganger.domain.findings.changes import Action, Change, FieldChange
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.resources import effective_requests, to_quantity
-from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.history.recent_versions import Version
 from ganger.why.blame.past_runs import facts_if_valid
-from ganger.why.blame.service_pods import OLD, DatedPod, Moment
+from ganger.why.blame.service_pods import KINDS_WITH_ONE_ROLE, OLD, WATCH_LAG_US, DatedPod, Moment
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.worker.object_views import manifest_in
-
-_KINDS_WITH_ONE_ROLE: Final = ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
-_WATCH_LAG_US: Final = 10 * SECOND
-"""The log can have a Pod so long before the edit that caused it."""
 
 
 class Resize(NamedTuple):
@@ -106,7 +101,7 @@ def enlargements_of(
 
 def _role_of(service: Ref, pod: DatedPod) -> str:
     """Return a key that is equal for Pods which replace each other."""
-    return "" if service.kind in _KINDS_WITH_ONE_ROLE else generated_prefix(pod.name) or pod.name
+    return "" if service.kind in KINDS_WITH_ONE_ROLE else generated_prefix(pod.name) or pod.name
 
 
 class _Step(NamedTuple):
@@ -204,8 +199,6 @@ def _sizes_of(steps: Iterable[_Step], resource: str) -> list[_Size]:
 
 def _explains(edit: Resize, resource: str, old: _Size, new: _Size) -> bool:
     """Whether an edit of a template came between two sizes, and gave the new size or the difference."""
-    is_between = (
-        edit.moment.position > old.moment.position and edit.moment.at <= new.moment.at + _WATCH_LAG_US
-    )
+    is_between = edit.moment.position > old.moment.position and edit.moment.at <= new.moment.at + WATCH_LAG_US
     has_amount = edit.after == new.amount or edit.after - edit.before == new.amount - old.amount
     return edit.resource == resource and is_between and has_amount

@@ -56,6 +56,16 @@ def lasting_changes(case: Case, stop: _Stop) -> Blame:
     return Blame(tuple(sorted(changes, key=lambda change: change.position)), limits)
 
 
+def changes_lasting_since(case: Case, since: int, stop: _Stop) -> list[Change]:
+    """Return the changes after the time `since` that are in effect. No older change is read."""
+    return [change for part in _parts(case, stop, since) for change in part.changes.lasting]
+
+
+def changes_made_since(case: Case, since: int, stop: _Stop) -> list[Change]:
+    """Return the changes after the time `since`, with those that were taken back. No older change is read."""
+    return [change for part in _parts(case, stop, since) for change in part.changes.made()]
+
+
 def operations_of(case: Case, blamed: Sequence[Change]) -> tuple[Operation, ...]:
     """Return the whole operations of some `lasting_changes` or changes of the job, the oldest first."""
     parts = list(_parts(case, lambda: None))

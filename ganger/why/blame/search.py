@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Outlook, Stage
+from ganger.domain.findings.stops import PREEMPTIONS
 from ganger.history.recent_versions import is_dump
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
@@ -24,11 +25,15 @@ def blame_of(
 
     For a job that was submitted on a copy, `logged_in` is a Case of the real log, whose changes are tried.
     """
-    if not findings or (logged_in or case).forked_at is not None:
+    if (logged_in or case).forked_at is not None:
         return Blame()
     try:
-        blame = _blame_for_not_starting(case, findings, budget, logged_in)
-        return blame if blame.changes or logged_in else _with_untested_changes(case, findings, budget, blame)
+        blame = _blame_for_not_starting(case, findings, budget, logged_in) if findings else Blame()
+        if not (blame.changes or logged_in):
+            blame = _with_untested_changes(case, findings, budget, blame)
+        return (
+            blame if blame.changes or logged_in else _with_cause_of_preemption(case, findings, budget, blame)
+        )
     except BudgetExhausted:
         return Blame(limits=(CUT_SHORT,))
 
@@ -43,6 +48,21 @@ def _with_untested_changes(
 
     untested = untested_blame(case, findings, budget)
     return replace(untested, limits=(*tried.limits, *untested.limits))
+
+
+def _with_cause_of_preemption(
+    case: Case, findings: Sequence[Finding], budget: SearchBudget, tried: Blame
+) -> Blame:
+    """Explain the job's last stop, unless that would be taken for the reason why it cannot start."""
+    stops = case.stops.stops if case.level and not is_dump(case.cluster, case.state) else ()
+    if not stops or stops[-1].cause not in PREEMPTIONS:
+        return tried
+    if findings and prospect_of(case, findings).outlook is Outlook.STUCK:
+        return tried
+    from ganger.why.blame.preemption import blame_for_last_preemption
+
+    blame = blame_for_last_preemption(case, stops[-1], budget)
+    return blame if blame.changes or blame.limits else tried
 
 
 def _blame_for_not_starting(

@@ -10,6 +10,7 @@ from msgspec import UNSET
 from ganger.domain.admission.api_types.meta import MAX_GENERATED_PREFIX
 from ganger.domain.describing.writers import writer_of
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, PodAdded, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Pod
@@ -18,6 +19,10 @@ from ganger.history.followed_pods import decode_in_order, follow_pods
 from ganger.history.recent_versions import RecentVersions
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.worker.object_views import manifest_in
+
+KINDS_WITH_ONE_ROLE: Final = ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
+WATCH_LAG_US: Final = 10 * SECOND
+"""The log can have a Pod so long before the edit that caused it."""
 
 
 class Moment(NamedTuple):

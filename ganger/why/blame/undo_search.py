@@ -93,7 +93,7 @@ def with_operations(case: Case, blame: Blame) -> Blame:
 
 def may_concern(case: Case, change: Change) -> bool:
     """Whether a change can be tested, and is of the cluster, the job's namespace, or another service."""
-    if change.action is Action.GREW:
+    if change.is_of_service:
         return {pod.key for pod in case.job.pods}.isdisjoint(change.pods)
     return traits_of(change.kind).is_evaluated and namespace_concerned_by(change) in ("", case.ref.namespace)
 

@@ -17,6 +17,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, Payload
 from ganger.domain.log.observed_events import ObjectGone, ObjectObserved
 from ganger.why.blame.last_run import undo_job_changes
+from ganger.why.blame.old_pods import restoring_edits
 from ganger.why.case.case import Case
 from ganger.worker.object_views import record_of
 
@@ -66,7 +67,7 @@ def current_manifests(case: Case, objects: Collection[ObjectKey]) -> dict[Object
 
 def added_pods(changes: Iterable[Change]) -> set[str]:
     """Return the keys of the Pods by which services grew."""
-    return {key for change in changes if not change.enlarges_pods for key in change.pods}
+    return {key for change in changes if change.adds_pods for key in change.pods}
 
 
 def shrinking_edits(changes: Iterable[Change], removed: Collection[str]) -> list[ShrinkPod]:
@@ -106,7 +107,7 @@ class UndoneCopies:
         self._restore_objects(by_object)
         trial = self._trial.fork()
         try:
-            trial.edit(self._configuration_edits(by_object))
+            trial.edit([*self._configuration_edits(by_object), *restoring_edits(trial.state, changes)])
         except Refused:
             return None
         case = self._base.in_trial_state(trial)

@@ -1,31 +1,28 @@
-"""The jobs that an operation has stopped. The stop's cause says which kind of change can be behind it."""
+"""The jobs that an operation has stopped."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final, TypeAlias
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
-from ganger.domain.describing.operations import OutageStage, outage_stage
 from ganger.domain.describing.stop_words import describe_stop
-from ganger.domain.findings.changes import Action, Change, ListItem, Operation
-from ganger.domain.findings.stops import OWN_FAILURES, POD_LIMITS, SLOW_END_US, Stop, StopCause, StopDetail
+from ganger.domain.findings.changes import Change, Operation
+from ganger.domain.findings.stops import OWN_FAILURES, PREEMPTIONS, Stop, StopCause, StopDetail
 from ganger.domain.kube import kinds
-from ganger.domain.kube.taints import NO_EXECUTE
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.stops import stops_of_job
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
 from ganger.report.tracked_pods import SERVICE_PREFIXES
+from ganger.why.blame.preemption import blame_for_preemption
+from ganger.why.blame.stopping_changes import explains_stop, names_no_reason
 from ganger.why.case.case import Case
 from ganger.why.operations.items import JobHarm
 from ganger.why.operations.period import Period
 from ganger.why.operations.victims import HarmSearch, Victim
 
-_WATCH_SKEW_US: Final = 5 * SECOND
 _LONGEST_MOVE_US: Final = 300 * SECOND
-
-_Rule: TypeAlias = Callable[[Change, Stop], bool]
-"""Tells whether a change can have caused a stop."""
+_PROMPT_DRAIN_US: Final = 60 * SECOND
 
 
 def stopped_jobs(
@@ -38,15 +35,26 @@ def stopped_jobs(
         runs_by_job[row.ref].append(row)
     stopped = [row for row in rows if _was_stopped_from_outside(row, period)] if operations else []
     for row in search.until_deadline("stopped jobs", stopped):
-        stops: Sequence[Stop] = ()
+        victims: list[Victim] = []
         with search.examining(row.ref):
             stops = _stops_of_run(period.end, row, runs_by_job[row.ref])
-        for stop in stops:
-            if stop.position <= period.since.position or _only_moved_service(stop, row):
-                continue
-            if operation := suspects.cause_of(stop, period.end):
-                cause = ("it ", *describe_stop(stop))
-                yield Victim(row.ref, JobHarm.STOPPED, Moment(stop.position, stop.at), cause, (operation,))
+            victims.extend(_victims_among(stops, row, period, suspects, search))
+        yield from victims
+
+
+def _victims_among(
+    stops: Iterable[Stop], row: JobRow, period: Period, suspects: "_Suspects", search: HarmSearch
+) -> Iterator[Victim]:
+    for stop in stops:
+        if stop.position <= period.since.position or _only_moved_service(stop, row):
+            continue
+        if stop.cause in PREEMPTIONS:
+            blamed = suspects.causes_of_preemption(stop, period.end.for_other_job(row.ref), search)
+        else:
+            blamed = suspects.cause_of(stop, row, period.end)
+        if blamed:
+            cause = ("it ", *describe_stop(stop))
+            yield Victim(row.ref, JobHarm.STOPPED, Moment(stop.position, stop.at), cause, blamed)
 
 
 def _was_stopped_from_outside(row: JobRow, period: Period) -> bool:
@@ -59,7 +67,7 @@ def _was_stopped_from_outside(row: JobRow, period: Period) -> bool:
 
 def _only_moved_service(stop: Stop, row: JobRow) -> bool:
     """Whether a service without GPUs was drained, and soon ran again. Nearly every drain does that."""
-    is_orderly = stop.cause in (StopCause.DRAINED, StopCause.SCALED_DOWN)
+    is_orderly = stop.cause in (StopCause.DRAINED, StopCause.SCALED_DOWN) or names_no_reason(stop)
     if not is_orderly or row.gpus or not row.ref.subject.startswith(SERVICE_PREFIXES):
         return False
     due = stop.at + _LONGEST_MOVE_US
@@ -79,105 +87,44 @@ def _stops_of_run(end: Case, run: JobRow, namesakes: Iterable[JobRow]) -> Sequen
 class _Suspects:
     """The changes of some operations, by their node. Those of other objects have the node ""."""
 
-    def __init__(self, operations: Iterable[Operation]) -> None:
+    def __init__(self, operations: Sequence[Operation]) -> None:
+        self._changes = [change for operation in operations for change in operation.changes]
         self._by_node: defaultdict[str, list[tuple[Change, Operation]]] = defaultdict(list)
         for operation in operations:
             for change in operation.changes:
                 node = change.ref.name if change.kind == kinds.NODE.name else ""
                 self._by_node[node].append((change, operation))
 
-    def cause_of(self, stop: Stop, end: Case) -> Operation | None:
-        """Return the operation with the nearest change that was in effect, and can cause such a stop."""
-        rule = _RULES.get(stop.cause)
-        if rule is None:
-            return None
+    def cause_of(self, stop: Stop, row: JobRow, end: Case) -> tuple[Operation, ...]:
+        """Return the operation with the nearest change that explains a stop, if there is one."""
         fitting = [
             (abs(change.at - stop.at), operation)
             for node in dict.fromkeys((stop.node, ""))
             for change, operation in self._by_node[node]
-            if _was_in_effect(change, stop)
-            and (rule(change, stop) or _made_pod_that_preempted(change, stop, end))
+            if explains_stop(change, stop)
+            and _may_reach(change, row)
+            and not _is_idle_cordon(change, stop, end)
         ]
-        return min(fitting, key=lambda each: each[0])[1] if fitting else None
+        return (min(fitting, key=lambda each: each[0])[1],) if fitting else ()
+
+    def causes_of_preemption(self, stop: Stop, case: Case, search: HarmSearch) -> tuple[Operation, ...]:
+        blame = blame_for_preemption(case, stop, self._changes, search.new_budget())
+        if blame.limits:
+            search.unrepeated_preemptions[case.ref.key] = None
+        return blame.operations
 
 
-def _was_in_effect(change: Change, stop: Stop) -> bool:
-    """Nodes and Pods have their own watches, so a change can reach the log just after its effect."""
-    has_begun = change.position <= stop.position or change.at <= stop.at + _WATCH_SKEW_US
-    is_over = change.taken_back is not None and change.taken_back < stop.at - _WATCH_SKEW_US
-    return has_begun and not is_over
+def _may_reach(change: Change, row: JobRow) -> bool:
+    """Return False for a queue that is known to serve only other jobs."""
+    if change.ref.kind == "ClusterQueue":
+        return row.queue in ("", change.ref.name)
+    return change.ref.namespace in ("", row.namespace)
 
 
-def _began_drain(change: Change, _: Stop) -> bool:
-    return outage_stage(change) in (OutageStage.CORDON, OutageStage.SCALE_DOWN)
-
-
-def _lost_node(change: Change, _: Stop) -> bool:
-    return outage_stage(change) in (OutageStage.FAILURE, OutageStage.DELETION)
-
-
-def _tainted(change: Change, stop: Stop) -> bool:
-    if stop.detail == StopDetail.DEVICE_TAINT:
-        is_of_devices = change.kind in (kinds.DEVICE_TAINT_RULE.name, kinds.RESOURCE_SLICE.name)
-        written = (
-            change.manifest if change.action is Action.CREATED else [each.after for each in change.fields]
-        )
-        return is_of_devices and NO_EXECUTE in repr(written) and _is_just_before(change, stop)
-    keys = {taint["key"] for taint in _new_taints(change) if taint.get("effect") == NO_EXECUTE}
-    return stop.detail == StopDetail.TAINT and not keys.isdisjoint(stop.detail_names or keys)
-
-
-def _pressed_kubelet(change: Change, stop: Stop) -> bool:
-    name, status = _new_condition(change)
-    return stop.detail not in POD_LIMITS and name.endswith("Pressure") and status == "True"
-
-
-def _stopped_queue(change: Change, stop: Stop) -> bool:
-    drains = any(
-        (each.path, each.after) == (("spec", "stopPolicy"), "HoldAndDrain") for each in change.fields
-    )
-    return drains and stop.detail == f"{change.ref.kind}Stopped" and _is_just_before(change, stop)
-
-
-def _grew_preemptor(change: Change, stop: Stop) -> bool:
-    return change.ref.subject == stop.preemptor and _is_just_before(change, stop)
-
-
-def _made_pod_that_preempted(change: Change, stop: Stop, end: Case) -> bool:
-    """A rollout can reach the node of the stopped Pod long after the change."""
-    if change.ref.subject != stop.preemptor:
+def _is_idle_cordon(change: Change, stop: Stop, end: Case) -> bool:
+    """Whether a Pod was deleted from a node that had been cordoned earlier, and was never emptied."""
+    if stop.detail != StopDetail.DELETION or stop.at - change.at <= _PROMPT_DRAIN_US:
         return False
-    pods = filter(None, map(end.state.pods.get, change.pods))
-    arrivals = [*change.rollout, *((pod.node, pod.created_us) for pod in pods)]
-    return any(node in stop.nodes and abs(at - stop.at) <= SLOW_END_US for node, at in arrivals)
-
-
-def _is_just_before(change: Change, stop: Stop) -> bool:
-    return stop.at - change.at <= SLOW_END_US
-
-
-def _new_taints(change: Change) -> Iterator[dict[str, str]]:
-    return (each.after for each in change.fields if each.path[:-1] == ("spec", "taints") and each.after)
-
-
-def _new_condition(change: Change) -> tuple[str, str]:
-    """Return the type and the new status of the node's condition that has changed; else empty texts."""
-    for field in change.fields:
-        match field.path, field.after:
-            case ("status", "conditions", ListItem(((_, name),)), *_), {"status": status} | str(status):
-                return name, status
-            case _:
-                pass
-    return "", ""
-
-
-_RULES: Final[dict[StopCause, _Rule]] = {
-    StopCause.DRAINED: _began_drain,
-    StopCause.SCALED_DOWN: _began_drain,
-    StopCause.NODE_LOST: _lost_node,
-    StopCause.EVICTED: _tainted,
-    StopCause.EVICTED_BY_KUBELET: _pressed_kubelet,
-    StopCause.EVICTED_BY_QUEUE: _stopped_queue,
-    StopCause.PREEMPTED_BY_SCHEDULER: _grew_preemptor,
-    StopCause.PREEMPTED_BY_QUEUE: _grew_preemptor,
-}
+    on_node = (pod for pod in end.state.bound_pods() if pod.node == stop.node)
+    spared = {pod.key for pod in on_node if pod.created_us < change.at and not (pod.deletion or pod.terminal)}
+    return bool(spared and spared - {pod.key for pod in end.daemon_pods})

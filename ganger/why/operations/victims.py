@@ -52,6 +52,7 @@ class HarmSearch:
         self.undecided: list[Ref] = []
         self.refusing_namespaces: set[str] = set()
         self.was_cut_short = False
+        self.unrepeated_preemptions: dict[str, None] = {}
         self._late_parts: list[str] = []
         self._jobs_by_reason: defaultdict[str, dict[str, None]] = defaultdict(dict)
 
@@ -93,6 +94,9 @@ class HarmSearch:
         yield from self.sentences
 
     def notes(self) -> Iterator[str]:
+        if self.unrepeated_preemptions:
+            jobs = first_few(list(self.unrepeated_preemptions))
+            yield f"ganger could not repeat a preemption of {jobs}, so it has tested no change for that."
         if self.undecided:
             jobs = first_few([job.key for job in self.undecided])
             yield f"ganger cannot tell whether {jobs} can start, so it blames no change; ask `ganger why`."

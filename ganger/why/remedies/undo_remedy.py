@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.change_words import field_name
 from ganger.domain.describing.field_changes import undo_field, value_at
+from ganger.domain.describing.operations import grouped
 from ganger.domain.describing.recoveries import is_improvement
 from ganger.domain.findings.changes import DELETION_MARK, SCHEDULER_CONFIGURATION, Action, Change, FieldPath
 from ganger.domain.findings.commands import kubectl, kubectl_set_field
@@ -26,6 +27,7 @@ from ganger.domain.kube.taints import (
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.workloads.kind_traits import traits_of
 from ganger.why.blame.last_run import job_undo_edits
+from ganger.why.blame.old_pods import restoring_edits, rollouts_among
 from ganger.why.blame.undoing import (
     added_pods,
     changes_by_object,
@@ -47,6 +49,7 @@ _OTHER_WAYS: Final = (
     Fix.ADD_NODES,
     Fix.AS_LAST_RUN,
     Fix.MOVE_SERVICE,
+    Fix.ROLL_BACK,
     Fix.SCALE_BACK,
     Fix.SHRINK_SERVICE,
     Fix.STOP_NEW_SERVICE,
@@ -107,13 +110,9 @@ def _is_undoing_offered(findings: Sequence[Finding], changes: Sequence[Change]) 
         for change in changes
     ):
         return True
-    are_new_services = all(_adds_pods(change) and not change.pods_before for change in changes)
+    are_new_services = all(change.adds_pods and not change.pods_before for change in changes)
     kinds = (remedy.kind for finding in findings for remedy in finding.remedies)
     return are_new_services and any(kind in (Fix.DELETE, Fix.MOVE_SERVICE) for kind in kinds)
-
-
-def _adds_pods(change: Change) -> bool:
-    return change.action is Action.GREW and not change.enlarges_pods
 
 
 def _undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
@@ -124,8 +123,9 @@ def _undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
     for (kind, key), of_object in by_object.items():
         if kind != "Node":
             parts.append(_object_remedy(case, today[kind, key], of_object))
-    parts += _service_remedies(list(filter(_adds_pods, changes)))
+    parts += _service_remedies([change for change in changes if change.adds_pods])
     parts += _shrinking_remedies(changes)
+    parts += _rollback_remedies(case, changes)
     if of_job := [change for change in changes if change.action is Action.RESUBMITTED]:
         parts.append(_last_run_remedy(case, of_job))
     remedy = replace(combine_remedies(*parts), undoes_change=True)
@@ -414,6 +414,26 @@ def _shrinking_remedies(changes: Sequence[Change]) -> Iterator[Remedy]:
             kind=Fix.SHRINK_SERVICE,
             phrase=("set ", service, " back to ", old_size, ", which restarts its Pods"),
             edits=tuple(shrinking_edits(oldest, added_pods(changes))),
+            subjects=(service.subject,),
+        )
+
+
+def _rollback_remedies(case: Case, changes: Sequence[Change]) -> Iterator[Remedy]:
+    """Yield a remedy for each service that rolled out. It has no command: later rollouts may be needed."""
+    for rollouts in grouped(rollouts_among(changes), lambda change: change.ref):
+        service = rollouts[0].ref
+        edits = restoring_edits(case.state, rollouts, added_pods(changes))
+        steps: list[Phrase] = []
+        if any(field.path[-1] != "image" for each in rollouts for field in each.fields):
+            steps.append(("undo that rollout of ", service))
+        if nodes := sorted({each.node for each in edits if each.node}):
+            pods: Phrase = ("its Pods",) if steps else ("the Pods of ", service)
+            steps.append(("move ", *pods, " back to ", Private(service, first_few(nodes), "their old nodes")))
+        yield Remedy(
+            kind=Fix.ROLL_BACK,
+            phrase=join_phrases(steps, ", and ")
+            or ("move the Pods of ", service, " back to their old nodes"),
+            edits=tuple(edits),
             subjects=(service.subject,),
         )
 

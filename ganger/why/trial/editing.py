@@ -15,6 +15,7 @@ from ganger.domain.findings.edits import (
     Manifest,
     PutObject,
     RecreateObjects,
+    RestorePod,
     Rewrite,
     ShrinkPod,
     SubmitAgain,
@@ -76,7 +77,11 @@ def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edi
         case ShrinkPod(key, resource, quantity):
             pod = deepcopy(_require_stored(batch, "Pod", key))
             lower_request(pod["spec"], resource, quantity)
-            batch.resize_pod(key, pod)
+            batch.rewrite_pod(key, pod)
+        case RestorePod(key, rewrite, node):
+            pod = deepcopy(_require_stored(batch, "Pod", key))
+            rewrite(pod)
+            batch.rewrite_pod(key, pod, node)
         case SubmitAgain(kind):
             raise TypeError(f"{kind} is no job, so it cannot be submitted again")
     return [edit]

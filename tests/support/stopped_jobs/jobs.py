@@ -264,12 +264,13 @@ class QueuedJob(BatchJob):
     def actions(self):
         return [*super().actions(), *[self.preempt, self.stop_queue] * 2]
 
-    def preempt(self):
+    def preempt(self, queue="main", priority=0):
         entry = self.note_stop("preemptedByQueue", self.pods.values())
         spec = self.job_spec() | {"suspend": True}
         preemptor = self.cluster.create("Job", f"hot-{entry.at}", api="batch/v1", spec=spec)
+        queued = self.workload["spec"] | {"queueName": queue, "priority": priority}
         workload = self.cluster.create(
-            "Workload", f"job-hot-{entry.at}", api=KUEUE, owner=preemptor, spec=self.workload["spec"]
+            "Workload", f"job-hot-{entry.at}", api=KUEUE, owner=preemptor, spec=queued
         )
         entry.preemptor = f"Job/team/{name_of(preemptor)}"
         self._evict(entry, "Preempted", preemption_message(workload, preemptor))

@@ -226,9 +226,10 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.apply(group("g", 1), wait=60)
     summary, *rows = world.texts()
     assert (
-        summary == "waited 2m, and has run for at least 2m; "
-        "the wait includes 2m after its first start; "
-        "for 2m, only some of its Pods had nodes"
+        summary == "waited 2m, and has run 2 times, for at least 2m in all; "
+        "the wait includes 2m after stops; "
+        "for 2m, only some of its Pods had nodes; "
+        "it was stopped by the deletion of a Pod once"
     )
     assert rows[-1] == "went from a minCount of 2 to 1"
 

@@ -1,0 +1,81 @@
+"""Rollouts whose Pods stay as large: how they are listed, and when they are blamed."""
+
+import pytest
+
+from ganger.domain.findings.phrase import Ref
+from ganger.testing.manifests import node, pod
+from ganger.why.operations.listing import list_changes
+from ganger.why.question import search_budget, why_job
+from support.running.changing_cluster import ChangingCluster
+
+PORT = {"ports": [{"containerPort": 80, "hostPort": 80}]}
+ON_N1 = {"nodeSelector": {"kubernetes.io/hostname": "n1"}}
+
+
+def replica(version, node_name="n1", suffix="a", **fields):
+    labels = {"pod-template-hash": version}
+    made = pod(f"web-{version}-{suffix}", cpu="6", node=node_name, labels=labels, namespace="shop", **fields)
+    made["spec"]["containers"][0]["image"] = f"app:{version}"
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": f"web-{version}", "uid": version}
+    made["metadata"]["ownerReferences"] = [owner | {"controller": True}]
+    return made
+
+
+def deployment(version):
+    spec = {"replicas": 1, "template": {"spec": replica(version, None)["spec"]}}
+    metadata = {"name": "web", "namespace": "shop"}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
+
+
+def record_of(store, first, *later):
+    """Replace the only Pod by each of `later`. Return the record, and where each replacement begins."""
+    record = ChangingCluster(store, node("n1"), node("n2"), deployment("v1"), first)
+    positions = []
+    for old, new in zip((first, *later), later, strict=False):
+        positions.append(record.put(deployment(new["metadata"]["labels"]["pod-template-hash"])))
+        record.delete(old)
+        record.put(new)
+    return record, positions
+
+
+def answer_for(record, job, **options):
+    record.put(pod("train", restartPolicy="Never", **ON_N1, **job))
+    return why_job(record.cluster, Ref("Pod", "default", "train"), budget=search_budget(None), **options)
+
+
+def test_rollout_and_rollback_are_operations_but_a_replaced_pod_is_not(sqlite_store):
+    pods = replica("v1"), replica("v2"), replica("v2", suffix="b"), replica("v1", suffix="b")
+    record, positions = record_of(sqlite_store, *pods)
+
+    rollout, rollback = list_changes(record.cluster, with_harmless=True).operations
+    assert rollout.summary == "Deployment shop/web rolled out new Pods with image app:v2 instead of app:v1"
+    assert (rollout.position, bool(rollout.taken_back)) == (positions[0], True)
+    assert (rollback.position, bool(rollback.taken_back)) == (positions[2], False)
+
+
+CASES = {
+    "takes a port": ([replica("v1"), replica("v2", **PORT), replica("v3", **PORT)], PORT, [0]),
+    "always had the port": ([replica("v1", **PORT), replica("v2", **PORT)], PORT, []),
+    "selects the node": ([replica("v1", "n2"), replica("v2", **ON_N1)], {"cpu": "4"}, [0]),
+    "lands on the node": ([replica("v1", "n2"), replica("v2"), replica("v3")], {"cpu": "4"}, [0]),
+    "moves later": ([replica("v1", "n2"), replica("v2", "n2"), replica("v2", suffix="b")], {"cpu": "4"}, []),
+}
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize(("pods", "job", "guilty"), CASES.values(), ids=CASES)
+def test_rollout_is_blamed_if_the_job_fits_beside_the_old_pods(sqlite_store, pods, job, guilty):
+    record, positions = record_of(sqlite_store, *pods)
+
+    answer = answer_for(record, job)
+    assert [each.proved for each in answer.would_help if each.kind == "rollBack"] == [True] * len(guilty)
+    assert [each.position for each in answer.changes or ()] == [positions[index] for index in guilty]
+
+
+@pytest.mark.slow
+def test_tenant_learns_nothing_about_a_foreign_rollout(sqlite_store):
+    record, _ = record_of(sqlite_store, replica("v1", "n2"), replica("v2", **ON_N1))
+
+    answer = answer_for(record, {"cpu": "4"}, sees=lambda subject: "/shop" not in subject)
+    assert [each.action for each in answer.changes] == ["rolledOut"]
+    assert not any(word in repr(answer) for word in ("shop", "web", "app:v"))
