@@ -10,6 +10,7 @@ from ganger.domain.workloads.needed_kinds import (
     needed_kinds,
     optional_resources,
 )
+from ganger.domain.workloads.read_kinds.policies import ADMISSION_POLICIES
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry
@@ -61,7 +62,8 @@ def test_served_kinds_omits_kinds_without_the_list_verb(server: ScriptedApiServe
 
 def test_needed_kinds_use_the_api_version_that_ganger_knows(server: ScriptedApiServer) -> None:
     needed = {kind.qualified_name: kind for kind in needed_kinds(_served(server).values())}
-    assert needed.keys() == {"Event", *(kind.qualified_name for kind in (*KINDS, *BUILT_IN))}
+    policies = (each.name for each in ADMISSION_POLICIES)
+    assert needed.keys() == {"Event", *policies, *(kind.qualified_name for kind in (*KINDS, *BUILT_IN))}
     assert all(needed[kind.qualified_name].version == kind.version for kind in KINDS)
 
 
