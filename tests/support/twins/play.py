@@ -108,13 +108,13 @@ class Played(NamedTuple):
 
 def play(setting, changes):
     """Play one cluster. Raises Unplayable."""
-    script = _Script(setting, changes)
+    script = Script(setting, changes)
     script.play_until_question()
     batches = list(script.cluster.record().batches)
     return Played(script.play_to_end(), batches, name_of(script.second.job), script.times)
 
 
-class _Script:
+class Script:
     def __init__(self, setting, changes):
         self.cluster = TwinCluster(self._note_preemption)
         self.second = None
