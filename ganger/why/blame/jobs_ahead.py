@@ -15,13 +15,18 @@ from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.queue import Entity
+from ganger.why.blame.new_submission import case_submitted_anew
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.rivals import needs_only_resources
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.outlook.competing_jobs import competitors_in_gang_queue, scheduling_order_key
+from ganger.why.outlook.competing_jobs import (
+    competitors_in_gang_queue,
+    job_of_pod_or_entity,
+    scheduling_order_key,
+)
 from ganger.why.trial.trial import Trial
 
 if TYPE_CHECKING:
@@ -35,8 +40,9 @@ def case_after_jobs_ahead(present: Case, cause: Finding, undone: Case, budget: S
         admitted: Sequence[Ref] | None = _jobs_ahead_for_quota(present, cause)
     else:
         admitted = _jobs_admitted_before(queued_workload(present) or queued, queued)
-    if admitted is None or (trial := _after_pods_ahead(present, undone, budget)) is None:
+    if admitted is None:
         return None
+    trial = _after_pods_ahead(present, undone, budget)
     for job in admitted:
         budget.raise_if_stopped()
         trial = _after_start_of(undone.in_trial_state(trial).for_other_job(job)) or trial
@@ -93,8 +99,8 @@ def _creation_time(case: Case) -> str:
     return max((each["metadata"].get("creationTimestamp", "") for each in manifests), default="")
 
 
-def _after_pods_ahead(present: Case, undone: Case, budget: SearchBudget) -> Trial | None:
-    """Let the scheduler try the Pods and gangs ahead. None if the job would only pass its own equals."""
+def _after_pods_ahead(present: Case, undone: Case, budget: SearchBudget) -> Trial:
+    """Let the scheduler try the Pods and gangs ahead. The job's equals may get its new priority, too."""
     trial = undone.trial()
     if (planned := plan_job_with_all_pods(undone).entity) is None:
         return trial
@@ -108,11 +114,11 @@ def _after_pods_ahead(present: Case, undone: Case, budget: SearchBudget) -> Tria
         if entity is None or entity.gate is not None or (ahead.priority < planned.priority and not is_equal):
             continue
         likeness = _likeness_of(trial, entity)
-        if likeness in refused or _schedule(trial, entity):
-            continue
         if is_raised and is_equal:
-            return None
-        refused.add(likeness)
+            other = undone.in_trial_state(trial).for_other_job(job_of_pod_or_entity(present, ahead))
+            trial = _after_start_of(case_submitted_anew(other) or other) or trial
+        elif likeness not in refused and not _schedule(trial, entity):
+            refused.add(likeness)
     return trial
 
 

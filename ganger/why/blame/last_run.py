@@ -68,7 +68,7 @@ def changes_since_last_run(case: Case) -> list[Change]:
     changes = list(_changes_of_job(case))
     if changes and _is_helped_by_resubmission_alone(case):
         changes = [each for each in changes if is_gang_minimum(each.fields[0])]
-    for record in _records_of_user(case):
+    for record in records_of_user(case):
         earlier = (run for run in _last_runs_of(case, record) if not run.is_later_than(record))
         if (last := next(earlier, None)) is not None:
             changes += _changes_of_record(case, record, last)
@@ -87,7 +87,7 @@ def last_good_run(case: Case) -> GoodRun | None:
     """Return the job's last run that did not fail at its start, which may be the present run."""
     case = case_of_whole_job(case)
     runs = list(_last_good_run_of_job(case))
-    for record in _records_of_user(case):
+    for record in records_of_user(case):
         earlier = (run for run in _last_runs_of(case, record, well=True) if not run.is_later_than(record))
         if (last := next(earlier, None)) is not None:
             position = max(life.position for life in last.pods)
@@ -117,7 +117,7 @@ def start_of_last_equal_run(case: Case) -> RunStart | None:
     """Return the last start of a run that its user wrote as this one; None if there was none."""
     case = case_of_whole_job(case)
     starts = [_last_equal_start_of_job(case)] if case.job.parts else []
-    for record in _records_of_user(case):
+    for record in records_of_user(case):
         equal = (run for run in _last_runs_of(case, record) if _is_equal_run(case, record, run))
         starts.append(next((run.start for run in equal), None))
     return None if None in starts else min(filter(None, starts), default=None)
@@ -312,7 +312,7 @@ class _PlainRun(NamedTuple):
         return self.ref.subject != record.subject and self.position > record.arrival
 
 
-def _records_of_user(case: Case) -> Iterator[Pod | Group]:
+def records_of_user(case: Case) -> Iterator[Pod | Group]:
     for group in case.job.groups:
         if group.kind == POD_GROUP.name and not (case.job.parts and _follows_job(case, group)):
             yield group

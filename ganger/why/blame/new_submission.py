@@ -9,9 +9,10 @@ from functools import partial, reduce
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.findings.edits import ChangeObject, Edit, Manifest, SubmitAgain
+from ganger.domain.findings.edits import ChangeObject, Edit, Manifest, RecreateObjects, SubmitAgain
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.why.blame.last_run import case_of_whole_job, present_run
+from ganger.why.blame.last_run import case_of_whole_job, present_run, records_of_user
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import stored_workload_manifest
 
@@ -24,9 +25,31 @@ def case_submitted_anew(case: Case) -> Case | None:
     return case_of_whole_job(case).after_edits(edits) if edits else None
 
 
-def new_submission_edits(case: Case) -> tuple[Edit, ...]:
-    """Return the edits that submit the job anew; none for bare Pods, and for a service that runs."""
+def new_submission_edits(case: Case, undoing: Sequence[Edit] = ()) -> tuple[Edit, ...]:
+    """Return the edits that submit the job anew, with those of `undoing` in their place among them."""
     case = case_of_whole_job(case)
+    return *_edits_of_job(case), *undoing, *_edits_of_priorities(case)
+
+
+def _edits_of_priorities(case: Case) -> tuple[Edit, ...]:
+    """Create the user's own groups and Pods again. Their priorities then come from the classes."""
+    bare_pods = () if case.job.parts else case.job.pending
+    groups = [each for each in records_of_user(case) if isinstance(each, Group) and not each.foreign]
+    records: list[Pod | Group] = [*bare_pods, *groups]
+    manifests = case.manifests_at([each.manifest for each in records]).values()
+    if not any(each["spec"].get("priorityClassName") in case.state.priority_classes for each in manifests):
+        return ()
+    pods = tuple(pod.key for pod in bare_pods)
+    return (RecreateObjects(pods, tuple((each.kind, each.key) for each in groups), _forget_priority),)
+
+
+def _forget_priority(manifest: Manifest) -> None:
+    manifest["spec"].pop("priority", None)
+    manifest["spec"].pop("preemptionPolicy", None)
+
+
+def _edits_of_job(case: Case) -> tuple[Edit, ...]:
+    """Return no edit for bare Pods, and for a service that runs."""
     run = present_run(case)
     if run is None or run.reader is None or run.facts is None or (run.reader.rolls_out and case.job.bound):
         return ()

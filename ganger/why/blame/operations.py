@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.operations import LONGEST_US, OutageStage, join_changes, outage_stage
 from ganger.domain.findings.changes import Action, Blame, Change, Operation
 from ganger.domain.findings.stops import StopCause
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodDeleted, PodUpdated
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.domain.workloads.stops.signs import signs_in
@@ -64,6 +65,12 @@ def changes_lasting_since(case: Case, since: int, stop: _Stop) -> list[Change]:
 def changes_made_since(case: Case, since: int, stop: _Stop) -> list[Change]:
     """Return the changes after the time `since`, with those that were taken back. No older change is read."""
     return [change for part in _parts(case, stop, since) for change in part.changes.made()]
+def may_have_changes_since(case: Case, position: int, stop: _Stop) -> bool:
+    """Return False if no change after `position` is in effect. That spares reading the rest of the week."""
+    if _known_parts(case, None) or position <= case.cluster.log.position_at(case.now - WEEK_US):
+        return True
+    since = case.cluster.event(position).at - SECOND  # objects have their creation time in whole seconds
+    return any(part.changes.lasting for part in _parts(case, stop, since))
 
 
 def operations_of(case: Case, blamed: Sequence[Change]) -> tuple[Operation, ...]:
@@ -94,7 +101,7 @@ def _parts(case: Case, stop: _Stop, since: int | None = None) -> Iterator[_Part]
     """Yield the parts that concern a job, from the time `since`, or else of the last week."""
     if is_dump(case.cluster, case.state):
         return
-    known = case.cached_for_all_jobs(lambda _: dict[Hashable, _Part](), (_Part, case.now, since))
+    known = _known_parts(case, since)
     has_read_all = (_read_services, True) in known
     namespace = "" if has_read_all else case.ref.namespace
     with_storage = not namespace or (None, True) in known or _may_use_volumes(case)
@@ -107,6 +114,10 @@ def _parts(case: Case, stop: _Stop, since: int | None = None) -> Iterator[_Part]
         if name not in known:
             known[name] = _Part(read(RecentVersions(case.cluster.log, case.state, case.now, stop, since)))
         yield known[name]
+
+
+def _known_parts(case: Case, since: int | None) -> dict[Hashable, _Part]:
+    return case.cached_for_all_jobs(lambda _: dict[Hashable, _Part](), (_Part, case.now, since))
 
 
 def _may_use_volumes(case: Case) -> bool:

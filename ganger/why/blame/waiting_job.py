@@ -15,7 +15,7 @@ from ganger.domain.findings.finding import Finding
 from ganger.why.blame.harmless_changes import comes_before, follow_deactivation
 from ganger.why.blame.jobs_ahead import case_after_jobs_ahead
 from ganger.why.blame.last_run import start_of_last_equal_run
-from ganger.why.blame.operations import lasting_changes
+from ganger.why.blame.operations import lasting_changes, may_have_changes_since
 from ganger.why.blame.undo_search import Outcome, may_concern, outcome_alone, search_changes, with_operations
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
@@ -25,7 +25,7 @@ from ganger.why.counterfactuals.search_budget import SearchBudget
 def blame_for_wait(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
     """Search the changes since the job, or an equal run, last started. Raises BudgetExhausted."""
     start = start_of_last_equal_run(case)
-    if start is None:
+    if start is None or not may_have_changes_since(case, start.first_creation, budget.raise_if_stopped):
         return Blame()
 
     def is_recent(change: Change) -> bool:

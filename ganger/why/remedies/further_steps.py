@@ -32,4 +32,4 @@ def with_new_submission(case: Case, remedy: Remedy) -> Remedy:
     from ganger.why.blame.new_submission import new_submission_edits
 
     step = () if remedy.kind.includes(Fix.AS_LAST_RUN) else (", then submit the job again",)
-    return replace(remedy, phrase=(*remedy.phrase, *step), edits=(*new_submission_edits(case), *remedy.edits))
+    return replace(remedy, phrase=(*remedy.phrase, *step), edits=new_submission_edits(case, remedy.edits))

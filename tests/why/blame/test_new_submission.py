@@ -76,8 +76,9 @@ def test_change_that_only_a_new_submission_would_meet_is_not_blamed(sqlite_store
     backlog = Backlog({"train": 1}, "limits")
     backlog.put(sample("limits", "RuntimeClass", scheduling={"nodeSelector": {"runtime": "other"}}))
     assert not backlog.submit_all()
+    backlog.put(sample("limits", "RuntimeClass"))
     backlog.put(sample("limits", "ResourceQuota", spec={"hard": {"pods": "0"}}))
-    assert [each.object for each in ask(backlog, sqlite_store).changes] == ["RuntimeClass/nvidia"]
+    assert not ask(backlog, sqlite_store).changes
 
 
 @pytest.mark.parametrize(
