@@ -65,12 +65,14 @@ def changes_lasting_since(case: Case, since: int, stop: _Stop) -> list[Change]:
 def changes_made_since(case: Case, since: int, stop: _Stop) -> list[Change]:
     """Return the changes after the time `since`, with those that were taken back. No older change is read."""
     return [change for part in _parts(case, stop, since) for change in part.changes.made()]
+
+
 def may_have_changes_since(case: Case, position: int, stop: _Stop) -> bool:
     """Return False if no change after `position` is in effect. That spares reading the rest of the week."""
     if _known_parts(case, None) or position <= case.cluster.log.position_at(case.now - WEEK_US):
         return True
     since = case.cluster.event(position).at - SECOND  # objects have their creation time in whole seconds
-    return any(part.changes.lasting for part in _parts(case, stop, since))
+    return bool(changes_lasting_since(case, since, stop))
 
 
 def operations_of(case: Case, blamed: Sequence[Change]) -> tuple[Operation, ...]:

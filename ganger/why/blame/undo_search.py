@@ -73,6 +73,8 @@ def search_changes(
             return Blame(blamed)
         if base.is_job_edited or not any(map(_may_leave_marks, filter(may_blame, changes))):
             return Blame()
+        if as_it_stands.ends_alike_with(judge_anew):
+            return Blame()
         anew = _BlameSearch(base, judge_anew, changes, budget, may_blame)
         if not as_it_stands.blocked_stages() <= anew.blocked_stages():
             return Blame()
@@ -125,6 +127,11 @@ class _BlameSearch:
         """Return the stages that stop the job while no change is undone."""
         outcome = self._outcome(())
         return frozenset() if outcome is None else outcome.stages
+
+    def ends_alike_with(self, other: Judge) -> bool:
+        """Whether another judge has nothing new to say about the best copy that `run` has found."""
+        case = self._case_without(self._with_overwriting(self._undone))
+        return case is None or other(case) in (None, self._outcome(self._undone))
 
     def run(self) -> tuple[Change, ...]:
         """Return the changes to blame, the oldest first."""
@@ -199,9 +206,12 @@ class _BlameSearch:
             self._budget.raise_if_stopped()
             if len(self._outcomes) >= _MAX_TRIALS:
                 raise BudgetExhausted
-            case = self._copies.case_without([self._changes[index] for index in sorted(indexes)])
+            case = self._case_without(indexes)
             self._outcomes[indexes] = None if case is None else self._judge(case)
         return self._outcomes[indexes]
+
+    def _case_without(self, indexes: Iterable[int]) -> Case | None:
+        return self._copies.case_without([self._changes[index] for index in sorted(indexes)])
 
 
 def _changes_worth_undoing(base: Case, newest_first: Sequence[Change]) -> dict[int, Change]:

@@ -15,6 +15,7 @@ _OF_ONE_RUN: Final = frozenset(
 )
 """The labels and fields that only name a run, or that a queue sets."""
 _SET_IN_PODS: Final = (("spec", "nodeName"), ("spec", "schedulingGates"))
+_SET_BY_PRIORITY_CLASS: Final = (("spec", "priority"), ("spec", "preemptionPolicy"))
 _SIZES: Final = ("parallelism", "replicas", "numNodes", "completions", "minReplicas", "maxReplicas")
 _MINIMUMS: Final = ("minCount", "minAvailable", GANG_MINIMUM, KAI_MINIMUM)
 _PRIORITY: Final = ("priorityClassName", "priority", "preemptionPolicy")
@@ -26,6 +27,8 @@ def written_differences(
 ) -> list[tuple[FieldChange, ...]]:
     """Return the differing fields in sets that are undone together, each with its main field first."""
     fields = sorted(filter(_is_written_by_user, changed_fields(kind, before, after)), key=_main_field_first)
+    if _name_same_priority_class(before, after):
+        fields = [field for field in fields if field.path not in _SET_BY_PRIORITY_CLASS]
     size = next((field for field in fields if field.path[-1] in _SIZES), None)
     sets: dict[Hashable, list[FieldChange]] = {}
     for field in fields:
@@ -36,6 +39,11 @@ def written_differences(
 
 def is_gang_minimum(field: FieldChange) -> bool:
     return field.path[-1] in _MINIMUMS
+
+
+def _name_same_priority_class(*manifests: Mapping[str, Any]) -> bool:
+    names = {(each.get("spec") or {}).get("priorityClassName") for each in manifests}
+    return len(names) == 1 and all(names)
 
 
 def _is_written_by_user(field: FieldChange) -> bool:

@@ -2,13 +2,11 @@
 
 import pytest
 
-import ganger
 from ganger.domain.findings.phrase import Ref
 from ganger.testing.manifests import GPU
 from ganger.why.operations.listing import list_changes
 from ganger.why.operations.wording import ChangesWording, in_listed_order
 from ganger.why.question import search_budget, why_job
-from support.paths import DATA
 from support.twins.backlog import Backlog, node, sample
 
 pytestmark = pytest.mark.slow
@@ -133,10 +131,16 @@ def test_nothing_is_tried_without_an_equal_start(sqlite_store, earlier):
     assert blamed(backlog.recorded_in(sqlite_store), "train") == []
 
 
-def test_wait_is_listed_after_the_other_harms():
-    with ganger.open(DATA / "changes/night.jsonl.zst") as cluster:
-        listed = cluster.changes(deadline=100)
-    last = in_listed_order(listed.operations)[-1]
-    assert last.writer == "health-checker"
-    assert [(each.job, each.harm) for each in last.hurt] == [("Job/bio/daily-n5n85", "waits")]
-    assert "and 1 job waits because of 1 change" in ChangesWording(listed).headline()
+def test_wait_is_listed_after_the_other_harms(sqlite_store):
+    backlog = Backlog({"train": 1})
+    backlog.put(CORDONED)
+    backlog.submit("holder", 5)
+    backlog.submit_all()
+    backlog.delete(sample("nodes", "ServiceAccount"))
+
+    listed = list_changes(backlog.recorded_in(sqlite_store))
+
+    *others, last = in_listed_order(listed.operations)
+    assert [each.position > last.position for each in others] == [True]
+    assert [(each.job, each.harm) for each in last.hurt] == [("Job/team/train", "waits")]
+    assert ", and 1 job waits because of 1 change" in ChangesWording(listed).headline()
