@@ -46,7 +46,8 @@ def command(
     their first remedies. It needs a log or a store, as from `ganger record`.
 
     Exit code 1: a job was hurt; 2: no harm was found, but a part was not examined. A job that ran only once
-    is listed with "if submitted again", and does not change the exit code.
+    is listed with "if submitted again", and does not change the exit code. Neither does a job that only
+    waits because of a change.
     """
     from ganger.cli.text.operations import render_one_operation, render_operations
 

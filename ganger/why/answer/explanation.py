@@ -329,7 +329,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     missed: tuple[PodPlacement, ...] = ()
     """A placement that exists, but that the scheduler did not find. Otherwise empty."""
     changes: tuple[BlamedChange, ...] | UnsetType = UNSET
-    """The past changes that stop the job, the oldest first. Left out if none was found or searched for, which
+    """The past changes that hurt the job, the oldest first. Left out if none was found or searched for, which
     does not mean that nothing changed."""
     changes_limits: tuple[str, ...] | UnsetType = UNSET
     """Why the search may have missed such a change: the deadline, a gap or a prune. Otherwise left out."""

@@ -6,7 +6,9 @@ from functools import partial
 
 from ganger.domain.findings.changes import Blame
 from ganger.why.answer.concluding import main_detail_of
+from ganger.why.blame.search import CUT_SHORT
 from ganger.why.blame.waiting_job import blame_for_wait
+from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.operations.items import JobHarm
 from ganger.why.operations.period import Period
 from ganger.why.operations.stuck_jobs import WaitingJob, first_remedy_of
@@ -19,7 +21,10 @@ def delayed_jobs(period: Period, waiting: Sequence[WaitingJob], search: HarmSear
         blame = Blame()
         with search.examining(job):
             case = replace(end, ref=job, state=state)
-            blame = blame_for_wait(case, findings, search.new_budget())
+            try:
+                blame = blame_for_wait(case, findings, search.new_budget())
+            except BudgetExhausted:
+                search.note_doubts(job, [CUT_SHORT])
         if blame.changes:
             cause = findings[0]
             remedy = partial(first_remedy_of, end, job)

@@ -7,9 +7,12 @@ from ganger.testing.manifests import GPU
 from ganger.why.operations.listing import list_changes
 from ganger.why.operations.wording import ChangesWording, in_listed_order
 from ganger.why.question import search_budget, why_job
+from support.suite.rounds import SIZE
 from support.twins.backlog import Backlog, node, sample
 
 pytestmark = pytest.mark.slow
+
+only_in_full = pytest.mark.skipif(SIZE != "full", reason="a further round, for `make test-all`")
 
 CORDONED = node(6, unschedulable=True)
 
@@ -36,12 +39,33 @@ def blamed(cluster, name):
     ("topics", "objects", "change", "running"),
     [
         pytest.param([], [], CORDONED, {"high": 5}, id="a cordon"),
-        pytest.param(["kueue"], [cluster_queue(20)], CORDONED, {"high": 5}, id="a cordon after admission"),
-        pytest.param(["kueue"], [cluster_queue(4)], cluster_queue(3), {"high": 3}, id="the quota of a queue"),
         pytest.param(
-            ["kueue"], [cluster_queue(20)], cluster_queue(5), {"high": 5}, id="more quota than nodes"
+            ["kueue"],
+            [cluster_queue(20)],
+            CORDONED,
+            {"high": 5},
+            id="a cordon after admission",
+            marks=only_in_full,
         ),
-        pytest.param([], [resource_quota(6)], resource_quota(3), {"high": 3}, id="a ResourceQuota"),
+        pytest.param(
+            ["kueue"],
+            [cluster_queue(4)],
+            cluster_queue(3),
+            {"high": 3},
+            id="the quota of a queue",
+            marks=only_in_full,
+        ),
+        pytest.param(
+            ["kueue"],
+            [cluster_queue(20)],
+            cluster_queue(5),
+            {"high": 5},
+            id="more quota than nodes",
+            marks=only_in_full,
+        ),
+        pytest.param(
+            [], [resource_quota(6)], resource_quota(3), {"high": 3}, id="a ResourceQuota", marks=only_in_full
+        ),
         pytest.param(
             [], [], sample("nodes", "PriorityClass", value=1), {"high": 3, "low": 3}, id="a PriorityClass"
         ),
@@ -137,6 +161,7 @@ def test_wait_is_listed_after_the_other_harms(sqlite_store):
     backlog.submit("holder", 5)
     backlog.submit_all()
     backlog.delete(sample("nodes", "ServiceAccount"))
+    backlog.submit("refused", 1)
 
     listed = list_changes(backlog.recorded_in(sqlite_store))
 
