@@ -67,6 +67,8 @@ class WeekOfOperations(Week):
         yield from self.random.choice([self._taint_for_a_while, self._cordon_for_a_while, self._reboot])(pool)
         self._finish_jobs(pool)
         yield
+        self._stop_job_after_recovery(pool)
+        yield
         yield from self._lose_capacity(pool)
 
     def _lose_capacity(self, pool):
@@ -228,6 +230,25 @@ class WeekOfOperations(Week):
         yield
         for node in nodes:
             self._uncordon(node, operation)
+
+    def _stop_job_after_recovery(self, pool):
+        """A kubelet evicts a Pod before it reports the pressure. An earlier pressure is not to blame."""
+        cluster = self.cluster
+        with self._operation("passing pressure") as operation:
+            for node in pool.nodes:
+                cluster.set_condition(cluster.nodes[node], "DiskPressure", True)
+                self._note_change(cluster.nodes[node])
+            cluster.wait(300)
+            for node in pool.nodes:
+                cluster.set_condition(cluster.nodes[node], "DiskPressure", False)
+            operation.taken_back = cluster.now
+        job = self._submit_run(self._add_series(JobSeries, pool, "unlucky"))
+        self._settle()
+        for pod in job.bound_pods[:1]:
+            job.note_stop("evictedByKubelet", [pod])
+            disruptions.fill_disk(cluster, pod)
+            job.recover()
+        self._finish_jobs(pool)
 
     def _reboot(self, pool):
         nodes = self._idle_nodes(pool)

@@ -43,6 +43,7 @@ class Week:
         self.cluster = SharedCluster(store, random, node_count)
         self.truth = Truth(self.cluster.now, self.cluster.now)
         self.jobs = []
+        self._drains_by_deletion = cycle([True, False])
         self._kinds = cycle(random.sample([*NAMES, kinds.QueuedJob], k=len(NAMES) + 1))
         create_queue(self.cluster, QUOTA_PODS * NODE_GPUS)
 
@@ -268,8 +269,11 @@ class Week:
         operation.taken_back = self.cluster.now
 
     def _evict_jobs_on(self, node):
+        """Drain a node. Where that stops each job as well, every other drain has --disable-eviction."""
+        jobs = self._jobs_on(node)
+        only_deletes = bool(jobs) and all(map(_needs_each_pod, jobs)) and next(self._drains_by_deletion)
         with self._stopping_jobs_on(node, "drained") as pods:
-            for pod in pods:
+            for pod in () if only_deletes else pods:
                 disruptions.mark_as_evicted(self.cluster, pod)
             self._terminate(pods)
 
@@ -346,6 +350,10 @@ class Week:
 
 def _runs_with_all_pods(job):
     return job.bound_pods and not job.pending_pods and not job.is_pulling
+
+
+def _needs_each_pod(job):
+    return not job.is_gang and _runs_with_all_pods(job)
 
 
 def _can_be_stopped(job):
