@@ -35,7 +35,7 @@ def with_recoveries_applied(of_object: Sequence[Change]) -> list[Change]:
             changes.append(change)
             continue
         field = change.fields[0]
-        earlier = in_effect[field.path]
+        earlier = in_effect[_path_of_whole(field.path)]
         lasting = _count_not_taken_back([changes[index].fields[0] for index in earlier], field)
         is_expected = change.at < starts_until and not earlier
         for index in earlier[lasting:]:
@@ -50,6 +50,12 @@ def with_recoveries_applied(of_object: Sequence[Change]) -> list[Change]:
             earlier.append(len(changes))
             changes.append(change)
     return changes
+
+
+def _path_of_whole(path: FieldPath) -> FieldPath:
+    """A condition can appear as a whole, and then recover by its status alone."""
+    is_status = path[:2] == ("status", "conditions") and path[3:] == ("status",)
+    return path[:3] if is_status else path
 
 
 def _count_not_taken_back(in_effect: Sequence[FieldChange], field: FieldChange) -> int:
