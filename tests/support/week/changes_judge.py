@@ -10,10 +10,12 @@ from support.week.harm import (
     IF_SUBMITTED_AGAIN,
     NEXT_RUN,
     STOPPED,
+    WAITS,
     Harm,
     harms_since,
     is_blocked,
     operation_at,
+    possible_waits,
 )
 from support.week.judge import Judge, near
 from support.week.truth import NEVER
@@ -61,10 +63,11 @@ class ChangesJudge(Judge):
             told = [each for each in told if each.kind == STOPPED]
         if self.cut:
             true = set(self._harms_left_by_prune(true, told))
+        true |= set(possible_waits(self.truth)).intersection(told)
         for harm, count in sorted((dict.fromkeys(true, 0) | Counter(told)).items(), key=str):
             yield f"{harm.kind} ({harm.job}, by {harm.operation})", int(harm in true), count
         kinds = {victim["harm"] for each in answer["operations"] for victim in each["hurt"]}
-        yield "any hurt", bool(kinds - {IF_SUBMITTED_AGAIN}), answer["anyHurt"]
+        yield "any hurt", bool(kinds - {IF_SUBMITTED_AGAIN, WAITS}), answer["anyHurt"]
         if any(each.until > self.window.since for each in self.truth.lost_gaps):
             yield "admits a gap", True, bool(answer["unexamined"])
         elif not (self.cut or self.truth.lost_gaps):

@@ -4,11 +4,13 @@ A job cannot start if it would lack nodes or quota even after all other jobs hav
 which the capacity last became too small for the job is to blame.
 """
 
+from itertools import pairwise
 from typing import NamedTuple
 
 from support.week.truth import NEVER, TrueOperation
 
 STOPPED = "stopped"
+WAITS = "waits"
 CANNOT_START = "cannotStart"
 COULD_NOT_START = "couldNotStart"
 NEXT_RUN = "nextRunCannotStart"
@@ -26,6 +28,26 @@ def harms_since(truth, since):
     if truth.capacities:
         harms.update(_blocked_jobs(truth, since), _blocked_next_runs(truth))
     return harms
+
+
+def possible_waits(truth):
+    """Yield the waits for which an operation may be blamed: it took capacity since the job's last start.
+
+    Whether the job would then have had its turn is left to the twin clusters.
+    """
+    for series in truth.series:
+        starts = [run.since for job in series.runs for run in job.runs()]
+        for job in series.runs if starts else ():
+            if job.ended == NEVER and not job.is_running and not is_blocked(truth, job, truth.now):
+                losses = _lasting_losses(truth, job, max(starts))
+                yield from (Harm(each, series.cron_job or job.subject, WAITS) for each in losses)
+
+
+def _lasting_losses(truth, job, since):
+    for before, after in pairwise(truth.capacities):
+        is_lasting = after.operation and after.operation.taken_back == NEVER
+        if is_lasting and after.at > since and after.places_for(job) < before.places_for(job):
+            yield after.operation
 
 
 def operation_at(truth, at):

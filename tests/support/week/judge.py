@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from support.stopped_jobs.cluster import timestamp
 from support.week.answers import NoAnswer, read_duration, read_number_of_runs, time_of
+from support.week.cluster import MAX_LAG_S
 from support.week.truth import NEVER, Span, total_length
 
 HOUR = 3600
@@ -208,6 +209,9 @@ def check_refusals(judge):
 
 
 def _check_spans(job, spans, times):
+    # A rejection has the log's time, and the week lets some Events arrive late.
+    written_at = {at + MAX_LAG_S: at for at in times} | {at: at for at in times}
+    spans = [(written_at.get(begin, begin), end) for begin, end in spans]
     missing = [at for at in times if not any(begin <= at <= end for begin, end in spans)]
     yield "refusals without a rejection", [], missing
     yield "rejections without a refusal", [], [begin for begin, _ in spans if begin not in times]

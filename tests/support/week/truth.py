@@ -71,9 +71,12 @@ class Capacity(NamedTuple):
     queue_quota: int
 
     def suffices_for(self, job):
+        return job.size <= self.places_for(job)
+
+    def places_for(self, job):
         quota = self.queue_quota if job.demand.is_queued else self.gpu_quotas[job.namespace]
         places = sum(each.places_for(job.demand) for each in self.rooms)
-        return job.size <= places and job.size * job.demand.gpus <= quota
+        return min(places * job.demand.gpus, quota) // job.demand.gpus
 
 
 @dataclass(eq=False)
