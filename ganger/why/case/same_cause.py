@@ -44,7 +44,7 @@ def messages_match_cause(cause: RootCause | None, messages: Sequence[str]) -> bo
         return True
     if cause.kind is CauseKind.RESOURCES and short_of and cause.resource not in (None, "pods"):
         return False
-    if cause.kind in named:
+    if cause.kind in named or cause.kind_on_nodes in named - {CauseKind.RESOURCES}:
         return True
     lacks_in_domain = cause.kind is CauseKind.TOPOLOGY and cause.resource is not None
     if lacks_in_domain and CauseKind.RESOURCES in named and not short_of:

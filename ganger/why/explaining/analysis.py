@@ -50,6 +50,8 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     """Why the Pods must fit as they do, if no field of their group shows it."""
     has_other_rules: bool = False
     """Whether a rule other than requests, selectors, taints, cordons and disks' places has refused a node."""
+    kind_on_nodes: CauseKind | None = None
+    """What keeps a group's Pod from the nodes that were tried, also if `kind` is the group's topology."""
     has_unusable_claim: bool = False
     """Whether a claim has stopped the Pod before any node was tried."""
 

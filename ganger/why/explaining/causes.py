@@ -163,8 +163,12 @@ def _build_root_cause(
     domain = None if pinned is None else pinned.domain
     misfit = _explain_unfit_group(state, last, shapes, now, is_after_own=is_after_own)
     enclosing = path
-    # The Pods' findings are about the first domain by name, which says nothing of the best domain.
-    if pinned is not None and best is not None and (pinned is last or best.domain != domain):
+    kind_on_nodes = misfit.kind
+    has_unusable_claim = misfit.kind in _CLAIM_CAUSES and not shapes[0].nodes
+    if has_unusable_claim:
+        enclosing = []  # no domain would do
+    elif pinned is not None and best is not None and (pinned is last or best.domain != domain):
+        # The Pods' findings are about the first domain by name, which says nothing of the best domain.
         enclosing = []
         lacking = next((each.resource for each in pinned.placements if each.resource), None)
         has_details = misfit.kind in _CLAIM_CAUSES or (not lacking and best.domain == domain)
@@ -196,7 +200,8 @@ def _build_root_cause(
         topology_key=None if pinned is None else pinned.topology_key,
         remarks=tuple(remarks),
         has_other_rules=_has_other_rules(state, shapes, () if pinned is None else pinned.placements),
-        has_unusable_claim=misfit.kind in _CLAIM_CAUSES and not shapes[0].nodes,
+        has_unusable_claim=has_unusable_claim,
+        kind_on_nodes=kind_on_nodes,
     )
 
 

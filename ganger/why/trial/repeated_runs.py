@@ -144,6 +144,8 @@ def _as_new(trial: Trial, old: RunObject, companions: Iterable[RunObject] = ()) 
     if old.kind == PERSISTENT_VOLUME_CLAIM.name:
         manifest["metadata"].pop("annotations", None)
         manifest["spec"].pop("volumeName", None)
+    if old.kind in (POD.name, *GROUP_KINDS):
+        _renew_priority(trial.state, manifest["spec"])
     untestable = {each.name for each in companions if _is_bound_before_scheduling(trial.state, each)}
     for spec in _pod_specs_in(manifest):
         spec.pop("schedulingGates", None)
@@ -153,6 +155,13 @@ def _as_new(trial: Trial, old: RunObject, companions: Iterable[RunObject] = ()) 
         if untestable and spec.get("volumes"):
             spec["volumes"] = [each for each in spec["volumes"] if _claim_name_of(each) not in untestable]
     return manifest
+
+
+def _renew_priority(state: State, spec: Manifest) -> None:
+    """Replace what the API server copied from the PriorityClass by the values that the class has now."""
+    if (named := state.priority_classes.get(spec.get("priorityClassName") or "")) is not None:
+        renewed = {"priority": named.value, "preemptionPolicy": named.preemption_policy}
+        spec |= {field: value for field, value in renewed.items() if field in spec}
 
 
 def _rules_for_only(node: str) -> Manifest:
