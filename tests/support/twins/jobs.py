@@ -2,6 +2,7 @@
 
 from ganger.domain.errors import Refused
 from ganger.testing.manifests import group
+from ganger.testing.memory_cluster import MemoryCluster
 from support.objects.job_objects import owned
 from support.stopped_jobs.cluster import name_of, timestamp, uid_of
 from support.twins.changes import Change
@@ -11,6 +12,15 @@ from support.twins.samples import copy_of, merged
 from support.week.cluster import is_active
 
 QUEUE_LABEL = "kueue.x-k8s.io/queue-name"
+
+
+def validate_template(job):
+    """Raise Unplayable if the API server would refuse the Job itself."""
+    spec = job["spec"]["template"]["spec"] | {"priorityClassName": None}
+    try:
+        MemoryCluster({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "pod"}, "spec": spec})
+    except Refused as refusal:
+        raise Unplayable(refusal) from refusal
 
 
 class Run:
@@ -27,7 +37,7 @@ class Run:
         self.job = cluster.apply(merged(manifest, {"spec": {"suspend": bool(self.queue)}}))
         self.workload = None
         self.was_preempted = False
-        self._refusal = None
+        self.refusal = None
         self._created_pods = 0
         if self.queue:
             self.suspend()
@@ -74,10 +84,10 @@ class Run:
             while not self.job["spec"]["suspend"] and len(self.live_pods) < self.size:
                 self._create_pod()
         except Refused as refusal:
-            if str(refusal) != self._refusal:
+            if str(refusal) != self.refusal:
                 message = f"Error creating: {refusal}"
                 self.cluster.emit(self.job, "job-controller", "FailedCreate", message, level="Warning")
-            self._refusal = str(refusal)
+            self.refusal = str(refusal)
 
     def _create_pod(self):
         name = f"{name_of(self.job)}-{uid_of(self.job)[:4]}{self._created_pods}"

@@ -37,7 +37,7 @@ def disagreements(drawn, path):
     with closing(open_new_store(path)) as store:
         cluster = write_record(store, played.batches)
         why = why_job(cluster, Ref("Job", "team", played.job), budget=search_budget(None))
-        changes = list_changes(cluster)
+        changes = list_changes(cluster, with_harmless=True)
     return [
         *_judge_why(drawn, msgspec.to_builtins(why)),
         *_judge_changes(drawn, msgspec.to_builtins(changes)),
@@ -60,6 +60,21 @@ def harms_of(drawn, change):
     return harms
 
 
+def _harms_to_tell(drawn):
+    if _is_beyond_the_record(drawn):
+        return set()
+    harms = harms_of(drawn, drawn.change)
+    if kind_of(drawn.change.manifest) == JOB:
+        harms.discard("waits")  # a wait is only blamed if an equal run has started
+    return harms
+
+
+def _is_beyond_the_record(drawn):
+    """Only a refusal shows what a webhook or a policy does. Until then, it must count as not tested."""
+    is_program = kind_of(drawn.change.manifest).endswith(".admissionregistration.k8s.io")
+    return is_program and not drawn.played.was_refused
+
+
 def _judge_why(drawn, answer):
     named = []
     for each in answer.get("changes", ()):
@@ -68,11 +83,8 @@ def _judge_why(drawn, answer):
             named.append(change)
         elif each.get("tested", True):
             yield f"why blames an innocent change: {each['text']}"
-    harms = harms_of(drawn, drawn.change) - {"stopped", _NEXT_RUN}
-    is_wait_of_other_job = kind_of(drawn.change.manifest) == JOB and harms == {
-        "waits"
-    }  # no equal run started
-    if harms and not named and not is_wait_of_other_job:
+    harms = _harms_to_tell(drawn) - {"stopped", _NEXT_RUN}
+    if harms and not named:
         yield f"why names no change ({min(harms)}): its outlook is {answer.get('outlook')}"
 
 
@@ -91,15 +103,19 @@ def _judge_changes(drawn, answer):
     told = set()
     for operation in answer["operations"]:
         change = _change_at(drawn, operation["since"])
+        is_cleared = operation.get("tested", True) and not operation["hurt"]
+        if is_cleared and change is drawn.change and drawn.is_harmful and _is_beyond_the_record(drawn):
+            yield f"changes claims a test: {operation['summary']}"
         for victim in operation["hurt"]:
             if not victim["job"].startswith("Job/team/train"):
                 continue
             harm = victim["harm"]
-            if change and harm in harms_of(drawn, change):
+            true_harm = "stopped" if harm == "couldNotStart" else harm  # only a stop ends before the question
+            if change and true_harm in harms_of(drawn, change):
                 told.add(harm)
             else:
                 yield f"changes blames an innocent change ({harm}): {operation['summary']}"
-    due = harms_of(drawn, drawn.change) - {"preempted"}
+    due = _harms_to_tell(drawn) - {"preempted"}
     for harm in sorted(due - told):
         yield f"changes lacks the victim ({harm}): it has {sorted(told)}"
     for sentence in answer["unexamined"]:

@@ -7,7 +7,7 @@ from support.stopped_jobs.cluster import name_of, uid_of
 from support.stopped_jobs.disruptions import mark_as_evicted
 from support.twins import kueue
 from support.twins.cluster import TwinCluster, Unplayable
-from support.twins.jobs import Run
+from support.twins.jobs import Run, validate_template
 from support.twins.pod_admission import update_quota_status
 from support.twins.samples import JOB, copy_of, kind_of, merged, samples_of
 
@@ -104,6 +104,8 @@ class Played(NamedTuple):
     batches: list
     job: str
     times: list[int]
+    was_refused: bool
+    """Whether the API server had refused a Pod of the second run before the question."""
 
 
 def play(setting, changes):
@@ -111,7 +113,8 @@ def play(setting, changes):
     script = Script(setting, changes)
     script.play_until_question()
     batches = list(script.cluster.record().batches)
-    return Played(script.play_to_end(), batches, name_of(script.second.job), script.times)
+    was_refused = script.second.refusal is not None
+    return Played(script.play_to_end(), batches, name_of(script.second.job), script.times, was_refused)
 
 
 class Script:
@@ -156,6 +159,9 @@ class Script:
         return set(map(uid_of, self.second.live_pods)) if self.second and self.second.is_running else set()
 
     def _submit(self):
+        for index, change in enumerate(self._changes):
+            if change.after is self._job:
+                self.times[index] = self.cluster.now  # the cluster sees the edit only now
         self.second = self._submit_run()
 
     def _run_again(self):
@@ -182,6 +188,7 @@ class Script:
 
     def _make(self, change):
         if kind_of(change.manifest) == JOB:
+            validate_template(change.after)
             self._job = change.after
         else:
             self.cluster.make(change)

@@ -1,7 +1,7 @@
 """Draws the round of a seed: a setting, a change, and a harmless change beside it."""
 
 from collections.abc import Sequence
-from itertools import islice
+from itertools import islice, product
 from random import Random
 from typing import NamedTuple
 
@@ -10,8 +10,21 @@ from support.twins.cluster import Unplayable
 from support.twins.play import SHAPES, STORIES, Fate, Setting, play
 from support.twins.samples import JOB, SHARED_KINDS, draw_topics, kind_of, samples_of
 
-_KINDS = (*SHARED_KINDS, *[JOB, "Node", "ClusterQueue.kueue.x-k8s.io"] * 3)
-"""The seeds go through these kinds in turn. Those with the most fields come more often."""
+_BEFORE_RUN = [name for name, each in STORIES.items() if each.steps.endswith("change submit")]
+_DURING_RUN = [name for name, each in STORIES.items() if each.steps.startswith("submit change")]
+_BUSY = [name for name, each in STORIES.items() if "submit_rival" in each.steps]
+_KINDS_THAT_SHARE_OUT = (
+    "Node",
+    "PriorityClass.scheduling.k8s.io",
+    "ClusterQueue.kueue.x-k8s.io",
+    "WorkloadPriorityClass.kueue.x-k8s.io",
+)
+TURNS = (
+    *((kind, list(STORIES)) for kind in SHARED_KINDS),
+    *[(JOB, _BEFORE_RUN)] * 4,
+    *product(_KINDS_THAT_SHARE_OUT, (_BEFORE_RUN, _DURING_RUN, _BUSY, _BUSY)),
+)
+"""The seeds go through these kinds, each with its stories. The extra turns make waits and stops less rare."""
 _DRAWS_FOR_HARM = 3
 """Most changes are harmless, so a round takes the first harmful change of this many."""
 _MAX_DRAWS = 50
@@ -58,8 +71,7 @@ class Round(NamedTuple):
 
 def draw_round(seed):
     random = Random(seed)
-    kind = _KINDS[seed % len(_KINDS)]
-    stories = [name for name, each in STORIES.items() if kind != JOB or each.steps.endswith("change submit")]
+    kind, stories = TURNS[seed % len(TURNS)]
     topics = draw_topics(random, kind)
     shapes = [each for each in SHAPES if each != "gang" or "kueue" not in topics]
     setting = Setting(

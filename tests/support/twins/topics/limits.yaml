@@ -16,7 +16,7 @@ objects:
     apiVersion: v1
     kind: LimitRange
     metadata: {name: sizes, namespace: team}
-    spec: {limits: [{type: Container, min: {memory: 6Gi}, max: {nvidia.com/gpu: "8"}, default: {cpu: "4"}}]}
+    spec: {limits: [{type: Container, min: {memory: 6Gi}, max: {memory: 12Gi}, default: {cpu: "4"}}]}
 spares:
   - <<: *runtime
     metadata: {name: sandbox}

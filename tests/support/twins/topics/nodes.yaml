@@ -32,6 +32,8 @@ objects:
   - {apiVersion: v1, kind: Namespace, metadata: {name: team, labels: {tier: gpu}}}
   - {apiVersion: v1, kind: Namespace, metadata: {name: lab, labels: {tier: gpu}}}
   - {apiVersion: v1, kind: Namespace, metadata: {name: empty}}
+  - {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: team}}
+  - {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: lab}}
   - {apiVersion: v1, kind: ServiceAccount, metadata: {name: runner, namespace: team}}
   - {apiVersion: v1, kind: ServiceAccount, metadata: {name: runner, namespace: lab}}
   - &class {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: normal}, value: 100}

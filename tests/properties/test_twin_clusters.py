@@ -1,0 +1,73 @@
+"""`why` and `changes` blame a change exactly if the job fares better in a twin cluster without it."""
+
+import pytest
+
+from support.suite.rounds import rounds
+from support.twins.changes import Change, edit_of
+from support.twins.judge import disagreements, harms_of
+from support.twins.play import STORIES, Fate, Setting, Start, play
+from support.twins.rounds import Round, Twins, draw_round
+from support.twins.samples import SHARED_KINDS, key_of, samples_of, topics_with
+
+KUEUE = ("nodes", "kueue")
+
+
+@pytest.mark.parametrize("kind", SHARED_KINDS)
+def test_each_recorded_kind_has_a_sample(kind):
+    assert topics_with(kind), "add a sample to tests/support/twins/topics/, and let the job depend on it"
+
+
+@pytest.mark.slow(one_in=8)
+@pytest.mark.parametrize("seed", rounds(range(3, 61, 8), full=range(500)))
+def test_answers_agree_with_the_twin(tmp_path, seed):
+    drawn = draw_round(seed)
+    assert disagreements(drawn, tmp_path / "record.db") == [], str(drawn)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("story", STORIES)
+def test_job_that_meets_no_change_fares_as_its_story_says(story):
+    expected = {"behind a rival": Fate(Start.WAITS), "taken back": Fate(stops=1)}.get(story, Fate())
+    assert play(Setting(story, shape="gang"), ()).fate == expected
+    assert play(Setting(story, KUEUE), ()).fate == expected
+
+
+def change_of(setting, subject, path=None, value=None):
+    """Return the edit of a sample, or without a `path` its deletion."""
+    objects = samples_of(setting.topics).objects
+    (sample,) = (each for each in objects if f"{each['kind']}/{key_of(each)}" == subject)
+    return edit_of(sample, path, value) if path else Change(sample, None, "deleted")
+
+
+CHOSEN_ROUNDS = {
+    "a cordon that was taken back before an eviction": (
+        Setting("taken back"),
+        ("Node/n1", ("spec", "unschedulable"), True),
+        set(),
+    ),
+    "the next run of a gang gets the new priority": (
+        Setting("between runs", shape="gang"),
+        ("PriorityClass/normal", ("preemptionPolicy",), "Never"),
+        set(),
+    ),
+    "a job with a required topology lacks its claim": (
+        Setting("alone", (*KUEUE, "kueue_topology", "volumes")),
+        ("PersistentVolumeClaim/team/data",),
+        {"cannotStart"},
+    ),
+    "a job with a required topology selects no node": (
+        Setting("alone", (*KUEUE, "kueue_topology", "limits")),
+        ("RuntimeClass/nvidia", ("scheduling", "nodeSelector", "runtime"), "kata"),
+        {"cannotStart"},
+    ),
+}
+"""Rounds that have shown a fault. A seed would draw another round as soon as a sample is added."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("setting", "edit", "harms"), CHOSEN_ROUNDS.values(), ids=CHOSEN_ROUNDS)
+def test_answers_agree_with_the_twin_in_a_chosen_round(tmp_path, setting, edit, harms):
+    change = change_of(setting, *edit)
+    chosen = Round(Twins(setting), change, [change])
+    assert harms_of(chosen, change) == harms
+    assert disagreements(chosen, tmp_path / "record.db") == []
