@@ -22,11 +22,11 @@ _BINDING_NOTES: Final = (BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE)
 
 
 def keys_worth_reading(state: State, kind: Kind, keys: Iterable[str]) -> Iterable[str]:
-    """Leave out the claims and volumes whose names show that they were made for a job.
+    """Leave out the device claims and the volumes whose names show that they were made for a job.
 
     A log can have one for each Pod. A provisioned volume matters while it is free, or serves a lasting claim.
     """
-    if kind.traits.is_claim:
+    if kind.traits.is_claim and not kind.traits.has_data:
         return (key for key in keys if generated_prefix(key.partition("/")[2]) is None)
     if kind is PERSISTENT_VOLUME:
         lasting = {claim.volume for claim in state.volumes.claims.values() if claim.owner_uid is None}
