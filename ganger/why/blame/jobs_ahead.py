@@ -3,18 +3,20 @@
 The job keeps its real place among them, even if the copy has submitted it anew.
 """
 
+from collections import Counter
 from collections.abc import Hashable, Sequence
 from functools import partial
 from itertools import takewhile
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from msgspec import structs
+from msgspec import json, structs
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
 from ganger.why.blame.new_submission import case_submitted_anew
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -31,6 +33,37 @@ from ganger.why.trial.trial import Trial
 
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
+
+
+class Place(NamedTuple):
+    """Jobs with the same `line` ask for the same, and are served in their `order`."""
+
+    line: Hashable
+    order: tuple[Any, ...] = ()
+
+
+def place_among_equals(case: Case) -> Place:
+    """Return the place of a waiting job. A job without known equals has a line of its own."""
+    queued = queued_workload(case)
+    if queued is not None and not (queued.has_reservation or queued.admission.stops):
+        from ganger.domain.quota.order import queue_sort_key
+        from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+
+        own = queued.workload
+        stored = kueue_reading(case.state).stored.get(own.key)
+        priority_class = stored and stored.priority_class
+        line = own.namespace, own.queue, own.priority, priority_class, json.encode(own.pod_sets)
+        return Place(line, tuple(queue_sort_key(own)))
+    pods = case.job.pending
+    entity = case.state.entity_of(pods[0]) if pods else None
+    if entity is None or entity.gate is not None or case.job.missing or case.job.bound:
+        return Place(case.ref)
+    if case.unit is not None and (system := case.unit.reported.gang_system) and system.schedules:
+        return Place(case.ref)  # its scheduler has queues of its own
+    shapes = frozenset(Counter(pod.spec.shape for pod in pods).items())
+    priority_class = case.cluster.manifest_at(pods[0].manifest)["spec"].get("priorityClassName")
+    demand = case.ref.namespace, shapes, priority_class, _likeness_of(case.state, entity)
+    return Place(demand, scheduling_order_key(case, entity))
 
 
 def case_after_jobs_ahead(present: Case, cause: Finding, undone: Case, budget: SearchBudget) -> Case | None:
@@ -113,7 +146,7 @@ def _after_pods_ahead(present: Case, undone: Case, budget: SearchBudget) -> Tria
         entity = trial.state.queue.entities.get(ahead.name)
         if entity is None or entity.gate is not None or (ahead.priority < planned.priority and not is_equal):
             continue
-        likeness = _likeness_of(trial, entity)
+        likeness = _likeness_of(trial.state, entity)
         if is_raised and is_equal:
             other = undone.in_trial_state(trial).for_other_job(job_of_pod_or_entity(present, ahead))
             trial = _after_start_of(case_submitted_anew(other) or other) or trial
@@ -133,9 +166,8 @@ def _entities_ahead(present: Case) -> list[Entity]:
     return list(takewhile(lambda each: each.name not in own, in_order))
 
 
-def _likeness_of(trial: Trial, entity: Entity) -> Hashable:
+def _likeness_of(state: State, entity: Entity) -> Hashable:
     """Return a key that is equal for the Pods and gangs of which none fits if the first does not."""
-    state = trial.state
     pods = list(state.pending_pods_of(entity))
     demand = demand_of(state, entity)
     if demand is None or state.has_claims(pods) or not all(needs_only_resources(state, pod) for pod in pods):

@@ -4,7 +4,7 @@ The trials run on the present cluster, and the jobs ahead are served first. So a
 jobs that its node would take, and not for the whole backlog.
 """
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -22,8 +22,14 @@ from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.counterfactuals.search_budget import SearchBudget
 
 
-def blame_for_wait(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
-    """Search the changes since the job, or an equal run, last started. Raises BudgetExhausted."""
+def blame_for_wait(
+    case: Case, findings: Sequence[Finding], budget: SearchBudget, cleared: list[set[Hashable]] | None = None
+) -> Blame:
+    """Search the changes since the job, or an equal run, last started. Raises BudgetExhausted.
+
+    `cleared` has the sets of changes that were searched in vain for equal jobs ahead, and is extended.
+    """
+    cleared = [] if cleared is None else cleared
     start = start_of_last_equal_run(case)
     if start is None or not may_have_changes_since(case, start.first_creation, budget.raise_if_stopped):
         return Blame()
@@ -33,12 +39,14 @@ def blame_for_wait(case: Case, findings: Sequence[Finding], budget: SearchBudget
 
     logged = lasting_changes(case, budget.raise_if_stopped)
     changes = [change for change in logged.changes if may_concern(case, change)]
-    if not any(map(is_recent, changes)):
+    recent = {change.identity for change in filter(is_recent, changes)}
+    if not recent or any(recent <= each for each in cleared):
         return Blame()
     present = replace(case_at_next_try(case), level=0, tests_next_pod=False)
     judge = partial(_outcome_in_turn, present, findings, budget)
     blame = search_changes(present, changes, judge, budget, is_recent)
     if not blame.changes or follow_deactivation(case, blame.changes):
+        cleared.append(recent)
         return Blame()
     return with_operations(case, structs.replace(blame, harm=BlamedHarm.WAITS))
 

@@ -81,7 +81,7 @@ def blamed(cluster, name):
 def test_change_is_blamed_only_for_the_jobs_that_run_without_it(
     sqlite_store, topics, objects, change, running
 ):
-    sizes = {"first": 2, "second": 1, "third": 1}
+    sizes = {"wide": 2, "older": 1, "newer": 1}
     changed = Backlog(sizes, *topics, objects=objects)
     twin = Backlog(sizes, *topics, objects=objects)
     changed.put(change)
