@@ -39,13 +39,14 @@ from ganger.history.recent_versions import WEEK_US
 from ganger.store.log import MAX_POSITION
 from ganger.why.blame.past_runs import (
     MAX_EVENTS,
+    GoodRun,
     JobVersion,
     PastPods,
     RunStart,
     facts_if_valid,
     gang_minimums,
     has_started,
-    last_good_admission,
+    last_good_run_among,
     read_job_versions,
     recent_events,
     start_with_all_pods,
@@ -75,14 +76,6 @@ def changes_since_last_run(case: Case) -> list[Change]:
     return sorted(changes, key=lambda change: change.position)
 
 
-class GoodRun(NamedTuple):
-    """A run whose containers started. It got its newest Pod at `position`."""
-
-    position: int
-    differences: Sequence[Change] = ()
-    """What the user wrote differently in the present run."""
-
-
 def last_good_run(case: Case) -> GoodRun | None:
     """Return the job's last run that did not fail at its start, which may be the present run."""
     case = case_of_whole_job(case)
@@ -95,7 +88,7 @@ def last_good_run(case: Case) -> GoodRun | None:
     if not runs:
         return None
     differences = [structs.replace(each, is_last_run_good=True) for run in runs for each in run.differences]
-    return GoodRun(max(run.position for run in runs), differences)
+    return max(runs, key=lambda run: run.position)._replace(differences=differences)
 
 
 def last_good_run_of_equal_job(case: Case) -> GoodRun | None:
@@ -109,8 +102,7 @@ def last_good_run_of_equal_job(case: Case) -> GoodRun | None:
     read = partial(_versions_in_namespace, run.ref, run.reader)
     others = case.cached_for_all_jobs(read, (_versions_in_namespace, kind, run.ref.namespace))
     equal = [each for each in others if not written_differences(kind, each.manifest, own[-1].manifest)]
-    position = last_good_admission(case, run.reader, equal)
-    return None if position is None else GoodRun(position)
+    return last_good_run_among(case, run.reader, equal)
 
 
 def start_of_last_equal_run(case: Case) -> RunStart | None:
@@ -173,8 +165,8 @@ def _last_good_run_of_job(case: Case) -> Iterator[GoodRun]:
         differences = _changes_of_job(case, well=True)
     else:
         return
-    if (position := last_good_admission(case, reader, versions[-MAX_RUNS:])) is not None:
-        yield GoodRun(position, list(differences))
+    if (good := last_good_run_among(case, reader, versions[-MAX_RUNS:])) is not None:
+        yield good._replace(differences=list(differences))
 
 
 def _versions_in_namespace(job: Ref, reader: JobReader, case: Case) -> list[JobVersion]:

@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.json import decode
 from msgspec.structs import replace
 
+from ganger.domain.findings.changes import Change
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import LATEST
@@ -49,6 +50,16 @@ class RunStart(NamedTuple):
 
     first_creation: int
     first_binding: int
+
+
+class GoodRun(NamedTuple):
+    """A run whose containers started. It got its newest Pod at `position`."""
+
+    position: int
+    differences: Sequence[Change] = ()
+    """What the user wrote differently in the present run."""
+    equal_pods: Sequence[int] = ()
+    """The positions of its Pods, if the job was written as in the present run."""
 
 
 def read_job_versions(case: Case, owner: Ref, reader: JobReader) -> list[JobVersion]:
@@ -115,12 +126,13 @@ def has_started(case: Case, reader: JobReader, version: JobVersion, *, well: boo
     return last.succeeded is not None or bool(_pods_of_last_start(case, reader, version, well=well))
 
 
-def last_good_admission(case: Case, reader: JobReader, versions: Sequence[JobVersion]) -> int | None:
-    """Return the position at which the last good run of `versions` got its newest Pod; None without one."""
+def last_good_run_among(case: Case, reader: JobReader, versions: Sequence[JobVersion]) -> GoodRun | None:
+    """Return the last good run of `versions`, which end with the present run. It has no `differences` yet."""
     for version in reversed(versions):
         if has_started(case, reader, version, well=True):
-            pods = _pods_of_last_start(case, reader, version, well=True)
-            return max((life.position for life in pods), default=version.event.position)
+            pods = [life.position for life in _pods_of_last_start(case, reader, version, well=True)]
+            differs = written_differences(reader.declared.name, version.manifest, versions[-1].manifest)
+            return GoodRun(max(pods, default=version.event.position), equal_pods=() if differs else pods)
     return None
 
 

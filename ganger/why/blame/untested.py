@@ -14,6 +14,7 @@ from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.wording import plural
 from ganger.why.blame.last_run import last_good_run, last_good_run_of_equal_job
 from ganger.why.blame.operations import lasting_changes
+from ganger.why.blame.pod_images import changes_of_images
 from ganger.why.blame.refusers import Refuser, refusers_of
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -31,7 +32,9 @@ def untested_blame(case: Case, findings: Sequence[Finding], budget: SearchBudget
         return Blame()
     budget.raise_if_stopped()
     run = last_good_run(case)
-    return Blame() if run is None else _name_changes(run.differences)
+    if run is None:
+        return Blame()
+    return _name_changes(run.differences or changes_of_images(case, run.equal_pods))
 
 
 def unrecorded_kinds(case: Case, findings: Sequence[Finding]) -> list[str]:

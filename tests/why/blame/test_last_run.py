@@ -330,3 +330,17 @@ def test_service_beside_which_an_equal_run_started_is_not_blamed(tmp_path, kind,
         assert causes(case)
         blame = blame_of(case, findings_left(case, ()), search_budget(None))
     assert [each.ref.name for each in blame.changes] == ([] if order == "service, run" else ["board"])
+
+
+@pytest.mark.slow(one_in=8, ci_one_in=5)
+@pytest.mark.parametrize("kind", SAMPLES)
+def test_each_kind_whose_image_is_not_pulled_names_the_image_of_its_last_good_run(tmp_path, kind):
+    earlier = objects_of(SAMPLES[kind](2, 8))
+    present = json.loads(re.sub(r'"image": "[^"]*"', '"image": "typo"', json.dumps(earlier)))
+    container = {"name": "main", "image": "typo", "state": {"waiting": {"reason": "ImagePullBackOff"}}}
+    status = {"phase": "Pending", "containerStatuses": [container]}
+    stuck = [pod | {"status": status} for pod in on_nodes(present)]
+    watched = [*past_run(earlier), *added(*present), *modified(*stuck)]
+    with case_after(tmp_path, watched, f"{kind.partition('.')[0]}/team/train") as case:
+        changes = why_job(case.cluster, case.ref, budget=search_budget(None)).changes
+    assert {(each.after, each.tested) for each in changes or ()} == {("typo", False)}

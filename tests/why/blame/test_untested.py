@@ -113,6 +113,7 @@ def text_of(answer):
     return render_operations(answer, Screen(500), "").plain
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("fail", [Runs.fail_to_pull, Runs.crash])
 @pytest.mark.parametrize("earlier", ["v2", "v3"])
 def test_run_that_fails_at_its_start_is_compared_with_the_last_good_run(runs, fail, earlier):
@@ -150,7 +151,7 @@ def test_new_image_is_named_in_each_view_and_is_no_harm(runs):
     assert (answer.untested_operations, one.operations[0].tested) == (1, False)
 
 
-@pytest.mark.slow(ci_one_in=2)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("steps", [*permutations(["v1", "webhook", "other"]), ("webhook",)], ids="-".join)
 @pytest.mark.parametrize("image", ["v1", "v2"])
 def test_webhook_is_harm_only_if_nothing_else_differs_from_the_last_good_run(runs, steps, image):
@@ -252,6 +253,7 @@ def test_kinds_that_the_record_lacks_are_named(runs):
     assert "the record lacks ValidatingAdmissionPolicies" in runs.why().changes_limits[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [
