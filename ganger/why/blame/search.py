@@ -30,10 +30,8 @@ def blame_of(
     try:
         blame = _blame_for_not_starting(case, findings, budget, logged_in) if findings else Blame()
         if not (blame.changes or logged_in):
-            blame = _with_untested_changes(case, findings, budget, blame)
-        return (
-            blame if blame.changes or logged_in else _with_cause_of_preemption(case, findings, budget, blame)
-        )
+            blame = _with_cause_of_preemption(case, findings, budget, blame)
+        return blame if blame.changes or logged_in else _with_untested_changes(case, findings, budget, blame)
     except BudgetExhausted:
         return Blame(limits=(CUT_SHORT,))
 
