@@ -31,7 +31,7 @@ def main():
             harms_by_kind[kind_of(drawn.change.manifest)].append(harms_of(drawn, drawn.change))
             if faults := disagreements(drawn, record):
                 failed.append(seed)
-                print(f"seed {seed}, job/{drawn.played.job}: {drawn}", *faults, sep="\n  ", flush=True)
+                print(f"seed {seed}, {drawn.played.job}: {drawn}", *faults, sep="\n  ", flush=True)
                 if options.keep:
                     options.keep.mkdir(parents=True, exist_ok=True)
                     copyfile(record, options.keep / f"{seed}.db")

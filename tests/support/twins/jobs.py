@@ -35,6 +35,7 @@ class Run:
         self.queue = manifest["metadata"]["labels"].get(QUEUE_LABEL)
         self.gang = self._create_gang()
         self.job = cluster.apply(merged(manifest, {"spec": {"suspend": bool(self.queue)}}))
+        self.submitted = self.job
         self.workload = None
         self.was_preempted = False
         self.refusal = None

@@ -36,7 +36,9 @@ def disagreements(drawn, path):
     played = drawn.played
     with closing(open_new_store(path)) as store:
         cluster = write_record(store, played.batches)
-        why = why_job(cluster, Ref("Job", "team", played.job), budget=search_budget(None))
+        why = why_job(
+            cluster, Ref(drawn.twins.setting.job["kind"], "team", played.job), budget=search_budget(None)
+        )
         changes = list_changes(cluster, with_harmless=True)
     return [
         *_judge_why(drawn, msgspec.to_builtins(why)),
@@ -107,7 +109,7 @@ def _judge_changes(drawn, answer):
         if is_cleared and change is drawn.change and drawn.is_harmful and _is_beyond_the_record(drawn):
             yield f"changes claims a test: {operation['summary']}"
         for victim in operation["hurt"]:
-            if not victim["job"].startswith("Job/team/train"):
+            if "/team/train" not in victim["job"]:
                 continue
             harm = victim["harm"]
             true_harm = "stopped" if harm == "couldNotStart" else harm  # only a stop ends before the question

@@ -9,7 +9,8 @@ from support.twins import kueue
 from support.twins.cluster import TwinCluster, Unplayable
 from support.twins.jobs import Run, validate_template
 from support.twins.pod_admission import update_quota_status
-from support.twins.samples import JOB, copy_of, kind_of, merged, samples_of
+from support.twins.samples import JOB, copy_of, kind_of, merged, runtime_in, samples_of
+from support.twins.train_jobs import TrainRun
 
 _PAUSE_S = 90
 _MAX_CYCLES = 20
@@ -54,6 +55,13 @@ class Setting(NamedTuple):
 
     @property
     def job(self):
+        if reference := runtime_in(self.topics):
+            return {
+                "apiVersion": "trainer.kubeflow.org/v1alpha1",
+                "kind": "TrainJob",
+                "metadata": {"namespace": "team", "name": "train"},
+                "spec": {"runtimeRef": reference},
+            }
         return self._job_of(self.topics, "team", "train")
 
     @property
@@ -114,7 +122,7 @@ def play(setting, changes):
     script.play_until_question()
     batches = list(script.cluster.record().batches)
     was_refused = script.second.refusal is not None
-    return Played(script.play_to_end(), batches, name_of(script.second.job), script.times, was_refused)
+    return Played(script.play_to_end(), batches, name_of(script.second.submitted), script.times, was_refused)
 
 
 class Script:
@@ -199,7 +207,8 @@ class Script:
         return self._start(merged(self._job, {"metadata": generated if self._setting.keeps_runs else {}}))
 
     def _start(self, manifest):
-        self._runs.append(Run(self.cluster, manifest))
+        new_run = Run if kind_of(manifest) == JOB else TrainRun
+        self._runs.append(new_run(self.cluster, manifest))
         self._settle()
         return self._runs[-1]
 

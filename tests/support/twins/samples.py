@@ -74,8 +74,15 @@ def draw_topics(random, kind):
         names = {"nodes", *(name for name in TOPICS if random.random() < _SHARE_OF_OTHER_TOPICS)}
         names |= {needed for name in names for needed in TOPICS[name].get("needs", ())}
         excluded = {other for name in names for other in TOPICS[name].get("excludes", ())}
+        if kind == JOB and runtime_in(names):
+            continue
         if names.isdisjoint(excluded) and names.intersection(topics_with(kind)):
             return tuple(sorted(names))
+
+
+def runtime_in(topics):
+    """Return the `runtimeRef` of the topic that makes the job a TrainJob; None without such a topic."""
+    return next(filter(None, (TOPICS[name].get("runtimeRef") for name in topics)), None)
 
 
 def samples_of(topics):

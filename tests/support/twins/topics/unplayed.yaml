@@ -23,13 +23,3 @@ objects:
     kind: ConfigMap
     metadata: {name: cluster-autoscaler-status, namespace: kube-system}
     data: {status: "{time: 2026-01-01 00:00:00.0 +0000 UTC, autoscalerStatus: Running, nodeGroups: []}"}
-  - &runtime
-    apiVersion: trainer.kubeflow.org/v1alpha1
-    kind: ClusterTrainingRuntime
-    metadata: {name: torch}
-    spec:
-      mlPolicy: {numNodes: 2}
-      template:
-        spec:
-          replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{name: node, image: "app:1"}]}}}}}]
-  - {<<: *runtime, kind: TrainingRuntime, metadata: {name: torch, namespace: team}}
