@@ -72,7 +72,7 @@ class LoggedChanges(NamedTuple):
 def read_changes(week: RecentVersions, namespace: str | None, *, with_storage: bool = True) -> LoggedChanges:
     """Return the changes inside a namespace; for "" inside all, and for None of the cluster-wide objects.
 
-    The cluster-wide objects of storage can be left out, for a job without volumes.
+    Volumes and the reports of their drivers are many. They can be left out for a job without claims.
     """
     prefix = f"{namespace}/" if namespace else ""
     if namespace is None:
@@ -144,7 +144,8 @@ def _is_for_one_namespace(kind: kinds.Kind) -> bool:
 def _cluster_wide_versions(week: RecentVersions, *, with_storage: bool = True) -> Iterator[Version]:
     yield from week.of_nodes()
     for name, kind in candidate_kinds().items():
-        is_wanted = with_storage or kind not in kinds.VOLUME_KINDS
+        is_storage = kind in kinds.VOLUME_KINDS and (kind.traits.has_data or kind.traits.is_reported)
+        is_wanted = with_storage or not is_storage
         if is_wanted and kind is not kinds.NODE and not _is_for_one_namespace(kind):
             yield from _versions_of_kind(week, name, "")
     yield from _configurations(week)

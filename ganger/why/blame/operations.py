@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.operations import LONGEST_US, OutageStage, join_changes, outage_stage
 from ganger.domain.findings.changes import Action, Blame, Change, Operation
 from ganger.domain.findings.stops import StopCause
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodDeleted, PodUpdated
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
@@ -106,7 +107,7 @@ def _parts(case: Case, stop: _Stop, since: int | None = None) -> Iterator[_Part]
     known = _known_parts(case, since)
     has_read_all = (_read_services, True) in known
     namespace = "" if has_read_all else case.ref.namespace
-    with_storage = not namespace or (None, True) in known or _may_use_volumes(case)
+    with_storage = not namespace or (None, True) in known or _has_had_claims(case)
     readers: dict[Hashable, Callable[[RecentVersions], LoggedChanges]] = {
         (None, with_storage): partial(read_changes, namespace=None, with_storage=with_storage),
         namespace: partial(read_changes, namespace=namespace),
@@ -122,10 +123,11 @@ def _known_parts(case: Case, since: int | None) -> dict[Hashable, _Part]:
     return case.cached_for_all_jobs(lambda _: dict[Hashable, _Part](), (_Part, case.now, since))
 
 
-def _may_use_volumes(case: Case) -> bool:
-    """Whether a Pod of the job has volumes, or its Pods are still to come."""
-    pods = case.job.pods
-    return not pods or any(pod.spec.volumes is not None for pod in pods)
+def _has_had_claims(case: Case) -> bool:
+    """Whether the job's namespace has ever had a volume claim. The job itself may exist only on a copy."""
+    return bool(
+        case.cluster.log.subjects_with_prefix(f"{PERSISTENT_VOLUME_CLAIM.name}/{case.ref.namespace}/")
+    )
 
 
 def _read_services(case: Case, week: RecentVersions, *, of_all: bool) -> LoggedChanges:
