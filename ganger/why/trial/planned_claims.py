@@ -13,6 +13,7 @@ from ganger.domain.kube.kinds import (
     POD,
     RESOURCE_CLAIM,
     RESOURCE_CLAIM_TEMPLATE,
+    STORAGE_CLASS,
     Kind,
 )
 from ganger.domain.log.envelope import canonical_json
@@ -23,7 +24,6 @@ from ganger.domain.log.events import (
     PodAdded,
     ResourceClaimAdded,
 )
-from ganger.domain.state.state import State
 from ganger.why.trial.trial import Trial
 
 if TYPE_CHECKING:
@@ -52,18 +52,20 @@ class PlannedClaims:
         for volume in spec.get("volumes") or ():
             if "ephemeral" in volume:
                 template = volume["ephemeral"].get("volumeClaimTemplate") or {}
-                self._plan_volume(state, objects, volume.get("name", ""), template.get("spec") or {})
+                self._plan_volume(trial, objects, volume.get("name", ""), template.get("spec") or {})
         for entry in parse_claim_entries(spec):
             key = f"{namespace}/{entry.template}"
             if entry.template and (found := objects.get(RESOURCE_CLAIM_TEMPLATE.name, key)):
                 self._devices[entry.name] = (found.get("spec") or {}).get("spec") or {}
 
-    def _plan_volume(self, state: State, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
-        """Plan a WaitForFirstConsumer volume; leave out any other, since it can be in any zone."""
+    def _plan_volume(self, trial: Trial, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
+        """Plan a claim that stays unbound until scheduling. Any other volume can be in any zone."""
         if spec.get("storageClassName") is None:
             spec = {**spec, "storageClassName": default_storage_class_name(objects) or ""}
-        storage_class = state.volumes.classes.get(spec["storageClassName"])
-        if storage_class is None:
+        storage_class = trial.state.volumes.classes.get(spec["storageClassName"])
+        if storage_class is None and _is_class_gone(trial, spec["storageClassName"]):
+            self._volumes[name] = spec
+        elif storage_class is None:
             self._unplannable[name] = "has no known StorageClass"
         elif not storage_class.waits_for_consumer:
             self._unplannable[name] = "is bound before a node is chosen"
@@ -111,6 +113,15 @@ class PlannedClaims:
     def _unused_claim_name(self, namespace: str, wanted: str) -> str:
         names = chain([wanted], (f"{wanted}-{number}" for number in count(2)))
         return next(each for each in names if f"{namespace}/{each}" not in self._device_claims)
+
+
+def _is_class_gone(trial: Trial, name: str) -> bool:
+    """Whether an absent StorageClass was deleted, and has left no free volume. Another may only be unread."""
+    free = trial.state.volumes.volumes_with_claim_ref(None)
+    if not name or any(each.storage_class == name for each in free):
+        return False
+    subject = f"{STORAGE_CLASS.name}/{name}"
+    return any(trial.cluster.log.history(subject, until=trial.state.position, limit=1))
 
 
 def _build_manifest(kind: Kind, metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> dict[str, Any]:

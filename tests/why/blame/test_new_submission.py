@@ -4,9 +4,11 @@ import pytest
 
 import ganger
 from ganger.domain.findings.phrase import Ref
+from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
 from support.paths import DATA
 from support.twins.backlog import Backlog, node, sample
+from support.twins.record import write_record
 
 pytestmark = pytest.mark.slow
 
@@ -61,6 +63,15 @@ def test_deleted_class_that_binds_at_once_is_blamed(sqlite_store):
     backlog.delete(storage_class)
     assert not backlog.submit_all()
     assert [each.text for each in ask(backlog, sqlite_store).changes] == ["StorageClass fast was deleted"]
+
+
+def test_deleted_class_blocks_the_next_run(sqlite_store):
+    backlog = Backlog({"train": 1}, "volumes")
+    backlog.run_each_once()
+    backlog.delete(sample("volumes", "StorageClass"))
+    (deletion,) = list_changes(write_record(sqlite_store, backlog.cluster.record().batches)).operations
+    assert [(each.job, each.harm) for each in deletion.hurt] == [("Job/team/train", "nextRunCannotStart")]
+    assert not backlog.submit_all()
 
 
 def test_selector_that_admission_gave_the_pods_goes_with_its_change(sqlite_store):
