@@ -20,10 +20,10 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
-from ganger.why.case.bad_conditions import bad_conditions_by_node
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
+from ganger.why.explaining.bad_conditions import bad_conditions_by_node
 
 _USER_METADATA = ("name", "namespace", "labels", "annotations")
 
