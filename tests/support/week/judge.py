@@ -210,7 +210,7 @@ def check_refusals(judge):
 
 def _check_spans(job, spans, times):
     # A rejection has the log's time, and the week lets some Events arrive late.
-    written_at = {at + MAX_LAG_S: at for at in times} | {at: at for at in times}
+    written_at = {at + lag: at for at in sorted(times) for lag in range(MAX_LAG_S + 1)}
     spans = [(written_at.get(begin, begin), end) for begin, end in spans]
     missing = [at for at in times if not any(begin <= at <= end for begin, end in spans)]
     yield "refusals without a rejection", [], missing
