@@ -126,9 +126,11 @@ def _add_causes_and_remedies(
     page.add_labelled_lines(
         "Out of date?", wrap_lines("; ".join(answer.not_watched or ()), page.fact_width, None)
     )
-    if not in_doubt or answer.verdict is VerdictKind.DELETED:
+    needs_help = in_doubt and answer.verdict is not VerdictKind.DELETED
+    if needs_help or answer.changes:  # a job that runs again can have the cause of its preemption
+        add_changes(page, answer, is_whole=is_whole, exact=exact)
+    if not needs_help:
         return 0
-    add_changes(page, answer, is_whole=is_whole, exact=exact)
     return add_remedies(
         page, answer, is_whole=is_whole, searched=searched, must_fit=budget == LINE_BUDGETS[-1]
     )

@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from ganger.cli.text.why import render_why
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.why.operations.listing import list_changes
@@ -40,6 +41,7 @@ def blamed_objects(store, played):
     stopping = {each.position for each in listed if any(job.harm == "stopped" for job in each.hurt)}
     assert len(answer.stops) == 1
     assert not answer.changes_limits
+    assert ("Changed" in render_why(answer).plain) == bool(answer.changes)
     assert stopping == {each.operation.position for each in answer.changes or ()}
     return [each.object for each in answer.changes or ()]
 
