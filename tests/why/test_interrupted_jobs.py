@@ -51,15 +51,17 @@ def test_suspended_job_does_not_run(job, ask_record, ganger, tmp_path):
         assert "Stopped" not in out
 
 
-def test_job_whose_pods_were_deleted_does_not_run(job, ask_record):
+def test_job_whose_pods_were_deleted_was_stopped(job, ask_record):
     job.delete_pods()
-    assert ask_record().startswith("Job team/train does not run")
+    assert ask_record().startswith("Job team/train was stopped by the deletion of a Pod after 40m, and waits")
 
 
 def test_wait_does_not_follow_a_stop_after_which_the_job_ran_again(job, ask_record):
     job.lose_member("preemptedByScheduler")
     job.cluster.wait(2400)
-    job.delete_pods()
+    suspend(job)
+    job.cluster.wait(60)
+    job.resume()
     out = ask_record()
     assert out.startswith("Job team/train does not run")
     assert "Stopped once" in out

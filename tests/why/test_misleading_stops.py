@@ -60,6 +60,7 @@ def user_deletes_after_node_is_back(cluster, _, member):
     silence_node(cluster, member)
     cluster.wait(60)
     cluster.set_condition(cluster.node_of(member), "Ready", True)
+    cluster.wait(1)
     cluster.delete_pod(member)
 
 
@@ -71,8 +72,8 @@ def user_deletes_after_node_is_back(cluster, _, member):
         (peer_fails_before_node_is_not_ready, ["nodeLost"]),
         (failed_pod_is_drained, ["containerFailed"]),
         (peer_fails_in_the_same_second, ["containerFailed"]),
-        (user_deletes_after_refused_scale_down, []),
-        (user_deletes_after_node_is_back, []),
+        (user_deletes_after_refused_scale_down, ["deleted"]),
+        (user_deletes_after_node_is_back, ["deleted"]),
     ],
 )
 def test_a_stop_has_the_cause_of_the_member_that_was_hit(tmp_path, capsys, monkeypatch, happen, causes):

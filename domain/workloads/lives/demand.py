@@ -34,7 +34,7 @@ class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     `needs` is how many of the `wanted` Pods are enough to run. `is_held`: it is suspended or not admitted.
     `is_paused`: a user has done that, not a queue. `has_controller`: the job's own object was read.
-    `is_called_off`, `has_failed` and `edited` are those of its parts.
+    `called_off`, `has_failed` and `edited` are those of its parts.
     """
 
     since: int = 0
@@ -45,13 +45,12 @@ class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_scaled_to_zero: bool = False
     has_controller: bool = False
     is_service: bool = False
-    is_called_off: bool = False
+    called_off: int = 0
     has_failed: bool = False
     edited: int = 0
 
-    @property
-    def wants_pods_gone(self) -> bool:
-        return self.is_held or self.is_paused or self.is_scaled_to_zero or self.is_called_off
+    def wants_pod_gone(self, created: int) -> bool:
+        return self.is_held or self.is_paused or self.is_scaled_to_zero or self.called_off > created
 
     @property
     def needs_all(self) -> bool:
@@ -68,8 +67,8 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     `pods`: how many it wants. `needs`: the Pods needed to start. `holds`: it is suspended or not admitted.
     `admitted`: when that last ended, 0 if never. `is_top`: it is the job's own object. `is_standing`: it is a
     service older than the log or scaled to zero, so its creation begins no wait. `ran`: a time by which it
-    had started. `is_called_off`: its deletion, its deadline or a command ends it. `edited`: when the spec of
-    a service last changed in more than its size, 0 if never.
+    had started. `called_off`: when its deletion, its deadline or a command last ended it. `edited`: when the
+    spec of a service last changed in more than its size. Both are 0 if that has never happened.
     """
 
     created: int
@@ -88,7 +87,7 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     local_queue: str = ""
     preemptions: int = 0
     digest: int = 0
-    is_called_off: bool = False
+    called_off: int = 0
     has_failed: bool = False
     edited: int = 0
     generation: int = 0
@@ -131,7 +130,8 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
         )
         self.has_failed = facts.failed is not None
         is_deleted = self.is_top and "deletionTimestamp" in manifest["metadata"]
-        self.is_called_off = is_deleted or _was_ended_on_purpose(facts)
+        if is_deleted or _was_ended_on_purpose(facts):
+            self.called_off = seen.at
         if end is not None:
             if self.pods:
                 return None
@@ -200,14 +200,14 @@ def _was_ended_on_purpose(facts: JobFacts) -> bool:
 def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
     """Sum up what the parts of a job want. The top object overrides those that it owns."""
     top = None
-    wanted = needs = edited = 0
+    wanted = needs = edited = called_off = 0
     minimums = []
-    is_queued = is_suspended = is_inactive = has_queue = is_called_off = False
+    is_queued = is_suspended = is_inactive = has_queue = False
     for part in parts:
         if part.is_top and not part.is_group:
             top = part
         has_queue |= bool(part.local_queue)
-        is_called_off |= part.is_called_off
+        called_off = max(called_off, part.called_off)
         edited = max(edited, part.edited)
         if part.ended is not None:
             continue
@@ -234,7 +234,7 @@ def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
         is_scaled_to_zero=top is not None and top.is_standing and not top.pods,
         has_controller=top is not None,
         is_service=top is not None and top.is_service,
-        is_called_off=is_called_off,
+        called_off=called_off,
         has_failed=top is not None and top.has_failed,
         edited=edited,
     )

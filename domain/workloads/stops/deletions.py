@@ -92,7 +92,7 @@ class _JobWithDeletions:
         until = min(successor.created if successor else LATEST, (life.removed or LATEST) + _TAKEDOWN_US)
         until = max(until, at + LOG_DELAY_US)
         demands = self._demands_between(max(at - LOG_DELAY_US, life.started or 0), until)
-        if any(each.wants_pods_gone for each in demands) or not demands[0].needs:
+        if any(each.wants_pod_gone(life.created) for each in demands) or not demands[0].needs:
             return False
         if self._over is not None and self._over <= until and not demands[-1].has_failed:
             return False
