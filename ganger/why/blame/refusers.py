@@ -102,8 +102,9 @@ def _named_by_kueue(case: Case) -> Iterator[Refuser]:
     is_by_check = evicted.get("status") == "True" and may_precede_admission(evicted.get("reason", ""))
     without_remarks = re.sub(r"\(.*?\)", "", evicted.get("message", ""))
     named = re.findall(r"[\w.-]+", without_remarks.partition(":")[2]) if is_by_check else []
-    for name, state in queued.workload.checks.items():
-        if state not in ("Rejected", "Retry") and name not in named:
+    states = queued.workload.checks
+    for name in sorted({*states, *(each["metadata"]["name"] for each in case.objects(ADMISSION_CHECK))}):
+        if states.get(name) not in ("Rejected", "Retry") and name not in named:
             continue
         yield Refuser(ADMISSION_CHECK, name)
         if queued.queue is not None:

@@ -122,6 +122,8 @@ class _BlameSearch:
         self._copies = UndoneCopies(base, changes)
         self._outcomes: dict[frozenset[int], Outcome | None] = {}
         self._undone = frozenset[int]()
+        self._turning_points: list[int] = []
+        """The changes whose undoing has shown a new obstacle."""
 
     def blocked_stages(self) -> frozenset[Stage]:
         """Return the stages that stop the job while no change is undone."""
@@ -143,6 +145,7 @@ class _BlameSearch:
             self._undo_unless_worse(candidates[start : start + size])
         for batch in self._undone_by_topic():
             self._keep_if_better(batch)
+        self._try_turning_points_alone()
         needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
         return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
 
@@ -157,8 +160,17 @@ class _BlameSearch:
         elif len(batch) > 1:
             for half in _halves(batch):
                 self._undo_unless_worse(half)
-        elif after is not None and not after.obstacles > before.obstacles:
-            self._undone = self._undone.union(batch)  # one obstacle has gone, and shows the next
+        elif after is not None:
+            if after.obstacles.keys() - before.obstacles.keys():
+                self._turning_points += batch
+            if not after.obstacles > before.obstacles:
+                self._undone = self._undone.union(batch)  # one obstacle has gone, and shows the next
+
+    def _try_turning_points_alone(self) -> None:
+        """A new obstacle can come from a repair that was undone while the first obstacle hid its worth."""
+        for index in self._turning_points:
+            if not self._can_start(self._undone) and self._can_start([index]):
+                self._undone = frozenset([index])
 
     def _undone_by_topic(self) -> list[list[int]]:
         """Group the undone changes by what they are about, such as the labels of nodes."""

@@ -120,3 +120,10 @@ def test_blame_of_a_deactivated_job(sqlite_store, reason, is_cordon_first, is_bl
     cordon_nodes()
 
     assert bool(ask(backlog, sqlite_store).changes) == is_blamed
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("job", "position"), [("nlp/score-hx58m", 1164), ("vision/audit", 1711)])
+def test_later_repairs_of_its_queue_do_not_hide_the_change_that_stopped_a_job(kueue_week, job, position):
+    answer = kueue_week.why(f"job/{job}", deadline=1000)
+    assert [each.position for each in answer.changes] == [position]
