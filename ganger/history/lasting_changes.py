@@ -41,6 +41,7 @@ from ganger.history.routine_changes import (
     is_routine_creation,
     is_routine_deletion,
     keys_worth_reading,
+    lacks_former_volume,
     without_parts_of_nodes,
 )
 from ganger.worker.folded_log import first_state
@@ -212,9 +213,12 @@ class _ObjectChanges:
             self._manifest = version.manifest
             return
         if version.manifest is None:
-            self._add_deletion(version)
+            if self._deletion is None:
+                self._add_deletion(version)
             return
         if self._deletion is not None:
+            if lacks_former_volume(self._deletion, version.manifest):
+                return  # the deletion is in effect until the new claim is bound
             self._add_return(version, self._deletion)
         if self._manifest is not None:
             for field in edited_fields(version.kind, self._manifest, version.manifest):

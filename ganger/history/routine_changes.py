@@ -9,7 +9,7 @@ from ganger.domain.describing.field_changes import changed_fields, value_at
 from ganger.domain.describing.recoveries import NODE_START_US
 from ganger.domain.findings.changes import DELETION_MARK, Action, Change, FieldChange, ListItem
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.kube.kinds import NODE, PERSISTENT_VOLUME, POD, Kind
+from ganger.domain.kube.kinds import NODE, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, Kind
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
 from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
@@ -59,6 +59,14 @@ def is_routine_deletion(kind: str, manifest: Manifest | None) -> bool:
         return False
     is_released = value_at(manifest, ("status", "phase")) == "Released"
     return is_released and value_at(manifest, ("spec", "persistentVolumeReclaimPolicy")) == "Delete"
+
+
+def lacks_former_volume(deletion: Change, successor: Manifest) -> bool:
+    """Whether a deleted claim had a volume that no provisioner made, and the new claim of its name has none."""
+    if deletion.kind != PERSISTENT_VOLUME_CLAIM.name or value_at(successor, ("spec", "volumeName")):
+        return False
+    volume = value_at(deletion.manifest or {}, ("spec", "volumeName"))
+    return bool(volume) and not _PROVISIONED_NAME.fullmatch(volume)
 
 
 def edited_fields(kind: str, before: Manifest, after: Manifest) -> list[FieldChange]:

@@ -105,12 +105,18 @@ def last_good_run_of_equal_job(case: Case) -> GoodRun | None:
     return last_good_run_among(case, run.reader, equal)
 
 
-def start_of_last_equal_run(case: Case) -> RunStart | None:
-    """Return the last start of a run that its user wrote as this one; None if there was none."""
+def start_of_last_equal_run(case: Case, *, may_still_run: bool = False) -> RunStart | None:
+    """Return the last start of a run that its user wrote as this one; None if there was none.
+
+    With `may_still_run`, the start of a gang also counts while some of those Pods are on their nodes.
+    """
     case = case_of_whole_job(case)
     starts = [_last_equal_start_of_job(case)] if case.job.parts else []
     for record in records_of_user(case):
-        equal = (run for run in _last_runs_of(case, record) if _is_equal_run(case, record, run))
+        runs = (
+            run for run in _last_runs_of(case, record) if may_still_run or not _is_still_on_nodes(case, run)
+        )
+        equal = (run for run in runs if _is_equal_run(case, record, run))
         starts.append(next((run.start for run in equal), None))
     return None if None in starts else min(filter(None, starts), default=None)
 
@@ -330,7 +336,7 @@ def _last_runs_of(case: Case, record: Pod | Group, *, well: bool = False) -> Ite
 
 
 def _is_equal_run(case: Case, record: Pod | Group, run: _PlainRun) -> bool:
-    if len(run.pods) < (case.job.needed or 0) or _is_still_on_nodes(case, run):
+    if len(run.pods) < (case.job.needed or 0):
         return False
     return not any(_changes_of_record(case, record, run))
 

@@ -30,7 +30,7 @@ def blame_for_wait(
     `cleared` has the sets of changes that were searched in vain for equal jobs ahead, and is extended.
     """
     cleared = [] if cleared is None else cleared
-    start = start_of_last_equal_run(case)
+    start = start_of_last_equal_run(case, may_still_run=True)
     if start is None or not may_have_changes_since(case, start.first_creation, budget.raise_if_stopped):
         return Blame()
 

@@ -311,7 +311,7 @@ def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]
         return remedy(kind=Fix.UNDO, phrase=phrase, edits=_replacing_edits(today, changes))
     if restored is None:
         return remedy(kind=Fix.UNDO_PROTECTION, phrase=("delete ", ref), edits=(DeleteObject(kind, ref.key),))
-    if today is None or value_at(today, DELETION_MARK):
+    if today is None or value_at(today, DELETION_MARK) or changes[0].action is Action.DELETED:
         return _remedy_for_deletion(today, changes)
     if kind == SCHEDULER_CONFIGURATION:
         words = "undo the change of the scheduler's configuration"
@@ -343,7 +343,7 @@ def _remedy_for_deletion(today: Manifest | None, changes: Sequence[Change]) -> R
     ref = changes[0].ref
     remedy = partial(Remedy, kind=Fix.CREATE_OBJECT, subjects=(ref.subject,))
     if traits_of(changes[0].kind).has_data:
-        if today is None:
+        if today is None or not value_at(today, DELETION_MARK):
             return remedy(phrase=("restore ", ref, " with its data"))
         return remedy(phrase=("save the data of ", ref, " before its deletion ends, and then restore it"))
     when = "" if today is None else ", once its deletion has ended"

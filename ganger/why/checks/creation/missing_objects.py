@@ -39,11 +39,23 @@ class MissingServiceAccountCheck(TemplateCheck):
             yield _missing_account_objection(case, name)
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        is_dropped = _is_edited_out(case, "serviceAccountName", refusal.name)
         return (
             None
-            if case.get(SERVICE_ACCOUNT, refusal.name)
+            if is_dropped or case.get(SERVICE_ACCOUNT, refusal.name)
             else _missing_account_objection(case, refusal.name)
         )
+
+
+def _is_edited_out(case: Case, field: str, name: str) -> bool:
+    """Whether the templates had `name`, and lack it on this copy. A name that a webhook adds would stay."""
+    if case.original is None or not are_templates_readable(case):
+        return False
+    return name in _names_in_templates(case.original, field) - _names_in_templates(case, field)
+
+
+def _names_in_templates(case: Case, field: str) -> set[str | None]:
+    return {pods.asked.get(field) for pods in pods_to_create(case).pods}
 
 
 def _missing_account_objection(case: Case, name: str) -> Objection:
@@ -88,8 +100,7 @@ class MissingPriorityClassCheck(TemplateCheck):
             yield _missing_class_objection(case, PRIORITY_CLASS.name, "priorityClassName", name)
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        names = [pods.asked.get("priorityClassName") for pods in pods_to_create(case).pods]
-        is_dropped = case.forked_at is not None and are_templates_readable(case) and not any(names)
+        is_dropped = _is_edited_out(case, "priorityClassName", refusal.name)
         return (
             None
             if is_dropped or _priority_class_exists(case, refusal.name)
@@ -112,8 +123,7 @@ class MissingRuntimeClassCheck(TemplateCheck):
             yield _missing_class_objection(case, RUNTIME_CLASS.kind.name, "runtimeClassName", name)
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        names = [pods.spec.get("runtimeClassName") for pods in pods_to_create(case).pods]
-        is_dropped = case.forked_at is not None and are_templates_readable(case) and not any(names)
+        is_dropped = _is_edited_out(case, "runtimeClassName", refusal.name)
         return (
             None
             if is_dropped or case.get(RUNTIME_CLASS, refusal.name)
