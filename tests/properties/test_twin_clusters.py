@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.domain.workloads.kind_traits import candidate_kinds
 from support.suite.rounds import rounds
 from support.twins.changes import Change, edit_of
 from support.twins.judge import disagreements, harms_of
@@ -15,6 +16,11 @@ KUEUE = ("nodes", "kueue")
 @pytest.mark.parametrize("kind", SHARED_KINDS)
 def test_each_recorded_kind_has_a_sample(kind):
     assert topics_with(kind), "add a sample to tests/support/twins/topics/, and let the job depend on it"
+
+
+def test_blame_and_the_judge_agree_on_the_kinds_of_jobs():
+    """The only recorded ConfigMap is the status of the autoscaler, and a status is no change."""
+    assert {each.qualified_name for each in candidate_kinds().values()} == set(SHARED_KINDS) - {"ConfigMap"}
 
 
 @pytest.mark.slow(one_in=8)
@@ -34,7 +40,7 @@ def test_job_that_meets_no_change_fares_as_its_story_says(story):
 
 def change_of(setting, subject, path=None, value=None):
     """Return the edit of a sample, or without a `path` its deletion."""
-    objects = samples_of(setting.topics).objects
+    objects = [*samples_of(setting.topics).objects, setting.job]
     (sample,) = (each for each in objects if f"{each['kind']}/{key_of(each)}" == subject)
     return edit_of(sample, path, value) if path else Change(sample, None, "deleted")
 
@@ -60,6 +66,24 @@ CHOSEN_ROUNDS = {
         ("RuntimeClass/nvidia", ("scheduling", "nodeSelector", "runtime"), "kata"),
         {"cannotStart"},
     ),
+    "a gang waits for the Pod that it lost": (
+        Setting("before an urgent rival", shape="gang"),
+        ("Node/n1", ("spec", "unschedulable"), True),
+        {"preempted", "stopped", "waits"},
+    ),
+    "a new claim does not get the old volume": (
+        Setting("alone", ("nodes", "volumes")),
+        ("PersistentVolumeClaim/team/data", ("spec", "accessModes"), ["ReadOnlyMany"]),
+        {"cannotStart"},
+    ),
+    **{
+        f"the job has a wrong {field}": (
+            Setting("alone", ("nodes", "limits")),
+            ("Job/team/train", ("spec", "template", "spec", field), "wrong"),
+            {"cannotStart"},
+        )
+        for field in ("priorityClassName", "runtimeClassName", "serviceAccountName")
+    },
 }
 """Rounds that have shown a fault. A seed would draw another round as soon as a sample is added."""
 

@@ -22,7 +22,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
 from support.stores.empty_store import open_new_store
-from support.twins.play import Start
+from support.twins.play import Start, starts_once_taken_back
 from support.twins.record import write_record
 from support.twins.samples import JOB, kind_of
 from support.week.answers import time_of
@@ -66,9 +66,19 @@ def _harms_to_tell(drawn):
     if _is_beyond_the_record(drawn):
         return set()
     harms = harms_of(drawn, drawn.change)
-    if kind_of(drawn.change.manifest) == JOB:
-        harms.discard("waits")  # a wait is only blamed if an equal run has started
+    if "waits" in harms and not _is_wait_to_blame(drawn):
+        harms.remove("waits")
     return harms
+
+
+def _is_wait_to_blame(drawn):
+    """An equal run must have started, and the job must start at once without the change.
+
+    The latter fails if the change has let the rival take the job's nodes or quota, which the rival keeps.
+    """
+    if kind_of(drawn.change.manifest) == JOB:
+        return False
+    return starts_once_taken_back(drawn.twins.setting, drawn.changes, drawn.change)
 
 
 def _is_beyond_the_record(drawn):
@@ -78,6 +88,8 @@ def _is_beyond_the_record(drawn):
 
 
 def _judge_why(drawn, answer):
+    for sentence in answer.get("wouldHelpFailures", ()):
+        yield f"why has an internal error: {sentence}"
     named = []
     for each in answer.get("changes", ()):
         change = _change_in_why(drawn, each)

@@ -125,6 +125,13 @@ def play(setting, changes):
     return Played(script.play_to_end(), batches, name_of(script.second.submitted), script.times, was_refused)
 
 
+def starts_once_taken_back(setting, changes, change):
+    """Whether the second run, or a new submission, starts at once if `change` is taken back at the question."""
+    script = Script(setting, changes)
+    script.play_until_question()
+    return script.starts_after(change.reversed())
+
+
 class Script:
     def __init__(self, setting, changes):
         self.cluster = TwinCluster(self._note_preemption)
@@ -162,6 +169,13 @@ class Script:
         if not self.second.makes_progress:
             start = Start.STUCK
         return Fate(start, self._stops, was_preempted)
+
+    def starts_after(self, change):
+        self._make(change)
+        if self.second.is_running:
+            return True
+        self._end(self.second)
+        return self._submit_run().is_running
 
     def _running_pods(self):
         return set(map(uid_of, self.second.live_pods)) if self.second and self.second.is_running else set()

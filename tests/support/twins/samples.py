@@ -19,7 +19,8 @@ from ganger.domain.workloads.registry import READ_KINDS
 
 RECORDED_KINDS = (*kinds.KINDS, *(each.kind for each in (*READ_KINDS, AUTOSCALER_STATUS)))
 _KINDS_OF_JOBS = (
-    *(kinds.POD, kinds.POD_GROUP, kinds.COMPOSITE_POD_GROUP, kinds.WORKLOAD, BIND_REQUEST.kind),
+    *(kinds.POD, kinds.POD_GROUP, kinds.COMPOSITE_POD_GROUP, kinds.WORKLOAD),
+    *(BIND_REQUEST.kind, kinds.VOLUME_ATTACHMENT),  # controllers make them for single Pods
     *(each.declared.kind for each in READERS),
 )
 """The judge does not ask blame which kinds belong to jobs, or a wrong trait would hide a kind from both."""

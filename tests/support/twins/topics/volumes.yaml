@@ -52,11 +52,6 @@ objects:
     kind: PersistentVolumeClaim
     metadata: {name: data, namespace: team}
     spec: {storageClassName: files, accessModes: [ReadWriteMany], resources: {requests: {storage: 20Gi}}}
-  - &attachment
-    apiVersion: storage.k8s.io/v1
-    kind: VolumeAttachment
-    metadata: {name: old-n1}
-    spec: {attacher: disk.example.com, nodeName: n1, source: {persistentVolumeName: old}}
 spares:
   - apiVersion: storage.k8s.io/v1
     kind: StorageClass
@@ -67,6 +62,3 @@ spares:
     kind: CSIDriver
     metadata: {name: tape.example.com}
     spec: {preventPodSchedulingIfMissing: true}
-  - <<: *attachment
-    metadata: {name: old-n2}
-    spec: {attacher: disk.example.com, nodeName: n2, source: {persistentVolumeName: old}}
