@@ -160,7 +160,7 @@ def test_wait_is_listed_after_the_other_harms(sqlite_store):
     backlog.put(CORDONED)
     backlog.submit("holder", 5)
     backlog.submit_all()
-    backlog.delete(sample("nodes", "ServiceAccount"))
+    backlog.delete(sample("nodes", "ServiceAccount", metadata={"name": "runner"}))
     backlog.submit("refused", 1)
 
     listed = list_changes(backlog.recorded_in(sqlite_store))
