@@ -126,7 +126,7 @@ def play(setting, changes):
 
 
 def starts_once_taken_back(setting, changes, change):
-    """Whether the second run, or a new submission, starts at once if `change` is taken back at the question."""
+    """Whether the second run, or a new submission, starts once `change` is taken back at the question."""
     script = Script(setting, changes)
     script.play_until_question()
     return script.starts_after(change.reversed())
