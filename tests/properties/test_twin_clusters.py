@@ -71,6 +71,11 @@ CHOSEN_ROUNDS = {
         ("Node/n1", ("spec", "unschedulable"), True),
         {"preempted", "stopped", "waits"},
     ),
+    "one Pod of a TrainJob is no start": (
+        Setting("beside a rival", ("nodes", "team_runtime")),
+        ("Node/n1", ("spec", "unschedulable"), True),
+        {"waits"},
+    ),
     "a new claim does not get the old volume": (
         Setting("alone", ("nodes", "volumes")),
         ("PersistentVolumeClaim/team/data", ("spec", "accessModes"), ["ReadOnlyMany"]),

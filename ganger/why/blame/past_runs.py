@@ -12,6 +12,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
+from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_group
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.lives.demand import Demand
@@ -103,8 +104,13 @@ def _is_edit_by_user(reader: JobReader, before: Mapping[str, Any], after: Mappin
     return old is None or new is None or bool(new.suspended) or not old.suspended
 
 
-def facts_if_valid(reader: JobReader, manifest: Mapping[str, Any]) -> JobFacts | None:
+def facts_if_valid(
+    reader: JobReader, manifest: Mapping[str, Any], state: State | None = None
+) -> JobFacts | None:
+    """With a `state`, read also the objects that the job names. A TrainJob's size can be in its runtime."""
     try:
+        if state is not None:
+            manifest = reader.with_referenced_objects(manifest, state)
         return reader.parse_job(manifest)
     except ValueError:  # the log has invalid jobs, too
         return None
@@ -152,7 +158,7 @@ def _pods_of_last_start(case: Case, reader: JobReader, version: JobVersion, *, w
 
 def start_with_all_pods(case: Case, reader: JobReader, version: JobVersion) -> RunStart | None:
     """Return the last start at which this version had its minimum, or else all its Pods, on nodes."""
-    facts = facts_if_valid(reader, version.manifest)
+    facts = facts_if_valid(reader, version.manifest, case.state)
     if facts is None or not (needed := facts.minimum or sum(role.number for role in facts.roles)):
         return None
     pods = PastPods(case, _events_of_version(case, version), created_after=version.pods_since)
