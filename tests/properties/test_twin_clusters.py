@@ -46,9 +46,9 @@ def change_of(setting, subject, path=None, value=None):
 
 
 CHOSEN_ROUNDS = {
-    "a cordon that was taken back before an eviction": (
+    "an autoscaler's taint that was taken back before an eviction": (
         Setting("taken back"),
-        ("Node/n1", ("spec", "unschedulable"), True),
+        ("Node/n1", ("spec", "taints", 1), {"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}),
         set(),
     ),
     "the next run of a gang gets the new priority": (
@@ -75,6 +75,20 @@ CHOSEN_ROUNDS = {
         Setting("beside a rival", ("nodes", "team_runtime")),
         ("Node/n1", ("spec", "unschedulable"), True),
         {"waits"},
+    ),
+    "a default limit exceeds the quota": (
+        Setting("alone", ("nodes", "limits")),
+        ("LimitRange/team/sizes", ("spec", "limits", 0, "default", "cpu"), "32"),
+        {"cannotStart"},
+    ),
+    "Kueue preempts after a cut of quota": (
+        Setting("before an urgent rival", KUEUE),
+        (
+            "ClusterQueue/team",
+            ("spec", "resourceGroups", 0, "flavors", 0, "resources", 0, "nominalQuota"),
+            "0",
+        ),
+        {"preempted", "stopped", "waits"},
     ),
     "a new claim does not get the old volume": (
         Setting("alone", ("nodes", "volumes")),

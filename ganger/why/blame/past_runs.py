@@ -158,12 +158,25 @@ def _pods_of_last_start(case: Case, reader: JobReader, version: JobVersion, *, w
 
 def start_with_all_pods(case: Case, reader: JobReader, version: JobVersion) -> RunStart | None:
     """Return the last start at which this version had its minimum, or else all its Pods, on nodes."""
-    facts = facts_if_valid(reader, version.manifest, case.state)
+    facts = facts_if_valid(reader, version.manifest, _state_with_named_objects(case, reader, version))
     if facts is None or not (needed := facts.minimum or sum(role.number for role in facts.roles)):
         return None
     pods = PastPods(case, _events_of_version(case, version), created_after=version.pods_since)
     lives = pods.of_last_run(needed)
     return pods.start_of(lives) if lives else None
+
+
+def _state_with_named_objects(case: Case, reader: JobReader, version: JobVersion) -> State:
+    """Return a State with the runtimes that this version met. A past State costs a fold, so it is avoided."""
+    real = case.original or case
+    position = version.event.position
+    named = (
+        each for kind in reader.named_kinds for each in real.state.read_objects.get(kind.name, {}).values()
+    )
+    is_edited = any(each.arrival < position < each.revision for each in named)
+    if is_edited and position > real.cluster.log.position_before_start():
+        return real.cluster.state_at(position)
+    return real.state
 
 
 def _events_of_version(case: Case, version: JobVersion) -> list[ev.Event]:

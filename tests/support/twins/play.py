@@ -159,16 +159,24 @@ class Script:
         self.cluster.emit(self.second.job, "clock", "Tick", "A record ends at its last change.")
 
     def play_to_end(self):
-        """End the rival, to see whether the job only had to wait. If the job has ended, submit it again."""
+        """Let a running rival end, to see whether the job only waits. Submit an ended job again."""
         if self.second not in self._runs:
             return Fate(is_next_run_stuck=not self._submit_run().makes_progress)
         start = Start.RUNS if self.second.is_running else Start.WAITS
         was_preempted = self.second.was_preempted
-        for rival in [each for each in self._runs if each is not self.second]:
+        for rival in [each for each in self._runs if each is not self.second and each.makes_progress]:
             self._end(rival)
-        if not self.second.makes_progress:
+        if start is Start.WAITS and not self._gets_its_turn():
             start = Start.STUCK
         return Fate(start, self._stops, was_preempted)
+
+    def _gets_its_turn(self):
+        """Whether the waiting Pods have started, or would start once the job's own Pods make room."""
+        if self.second.makes_progress and not self.second.is_running:
+            for pod in self.second.running_pods:
+                self.cluster.delete(pod)
+            self._settle()
+        return self.second.makes_progress
 
     def starts_after(self, change):
         self._make(change)

@@ -124,6 +124,8 @@ class QuotaExceededCheck(CreationCheck):
         elif refusal is not None and refusal.name in quotas:
             # The template is not known, or a webhook adds to it. The Event reports what one Pod takes.
             each = {refusal.name: parse_quota_amounts(refusal.quota_quantities("requested"))}
+            if case.original is not None:  # the Event is about the Pods of the real cluster
+                demands = [*demands, *missing_pod_quota_demands(case.original, quotas)]
             is_larger = all(
                 any(
                     amount > demand.each.get(refusal.name, {}).get(name, 0)
