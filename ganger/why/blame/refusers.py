@@ -16,8 +16,10 @@ from ganger.domain.workloads.read_kinds.policies import (
 )
 from ganger.domain.workloads.reporters.disruptions import may_precede_admission
 from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.history.lives import log_subject_of_job
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.retries import deactivation_time
 
 
 class Refuser(NamedTuple):
@@ -72,6 +74,17 @@ def refusers_of(case: Case, findings: Sequence[Finding]) -> list[Refuser]:
     if any(each.is_blocking and each.stage in (Stage.CONTROLLER, Stage.QUEUE) for each in findings):
         refusers += _named_by_kueue(case)
     return refusers
+
+
+def first_refusal_time(case: Case, refusers: Sequence[Refuser], after: int) -> int:
+    """Return when the `refusers` first refused the job after a position. A later change is not the cause."""
+    names = "|".join(re.escape(name) for each in refusers if (name := each.item or each.name))
+    naming = re.compile(rf"""(?:webhook \\"|Policy ')(?:{names})[\\']""".encode())
+    job = case.job.parts[0].ref if case.job.parts else case.ref
+    for event in case.cluster.log.history(log_subject_of_job(job), after=after, until=case.state.position):
+        if naming.search(event.line):
+            return event.at
+    return deactivation_time(case) or case.now
 
 
 def _named_by_api_server(case: Case, finding: Finding) -> Iterator[Refuser]:

@@ -14,13 +14,13 @@ from ganger.domain.kube import kinds
 from ganger.domain.kube.taints import NO_EXECUTE
 from ganger.domain.kube.times import SECOND
 
-_WATCH_SKEW_US: Final = 5 * SECOND
+WATCH_SKEW_US: Final = 5 * SECOND
 
 
 def was_in_effect(change: Change, stop: Stop) -> bool:
     """Nodes and Pods have their own watches, so a change can reach the log just after its effect."""
-    has_begun = change.position <= stop.position or change.at <= stop.at + _WATCH_SKEW_US
-    is_over = change.taken_back is not None and change.taken_back < stop.at - _WATCH_SKEW_US
+    has_begun = change.position <= stop.position or change.at <= stop.at + WATCH_SKEW_US
+    is_over = change.taken_back is not None and change.taken_back < stop.at - WATCH_SKEW_US
     return has_begun and not is_over
 
 

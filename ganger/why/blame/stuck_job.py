@@ -12,7 +12,7 @@ from ganger.domain.findings.finding import Finding
 from ganger.why.blame.harmless_changes import follow_deactivation, has_started_despite
 from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
 from ganger.why.blame.operations import lasting_changes
-from ganger.why.blame.undo_search import may_concern, outcome_alone, search_changes, with_operations
+from ganger.why.blame.undo_search import Judge, may_concern, outcome_alone, search_changes, with_operations
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -20,7 +20,11 @@ from ganger.why.outlook.prospect import ends_of_other_jobs
 
 
 def blame_for_stuck_job(
-    case: Case, findings: Sequence[Finding], budget: SearchBudget, logged_in: Case | None
+    case: Case,
+    findings: Sequence[Finding],
+    budget: SearchBudget,
+    logged_in: Case | None,
+    judge: Judge | None = None,
 ) -> Blame:
     """Search the week's changes, and those of the job itself. Raises BudgetExhausted."""
     real = case if logged_in is None else replace(logged_in, ref=case.ref)
@@ -31,7 +35,7 @@ def blame_for_stuck_job(
         return Blame(limits=logged.limits)
     tried = case_at_next_try(case)
     later = ends_of_other_jobs(tried, findings[0]).last_copy_with(case.ref).case_of(tried)
-    judge = partial(outcome_alone, before=findings)
+    judge = judge or partial(outcome_alone, before=findings)
     blame = search_changes(later, changes, judge, budget)
     if (
         not blame.changes

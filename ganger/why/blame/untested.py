@@ -4,6 +4,7 @@ ganger runs no webhook, policy, admission check or container. So it only names a
 the job, and how the job differs from that run. A change is harm only if the job equals that run.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -15,7 +16,10 @@ from ganger.domain.kube.wording import plural
 from ganger.why.blame.last_run import last_good_run, last_good_run_of_equal_job
 from ganger.why.blame.operations import lasting_changes
 from ganger.why.blame.pod_images import changes_of_images
-from ganger.why.blame.refusers import Refuser, refusers_of
+from ganger.why.blame.refusers import Refuser, first_refusal_time, refusers_of
+from ganger.why.blame.stopping_changes import WATCH_SKEW_US
+from ganger.why.blame.stuck_job import blame_for_stuck_job
+from ganger.why.blame.undo_search import Outcome, outcome_alone
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 
@@ -27,7 +31,7 @@ _FAILURES: Final = (Code.CONTROLLER_FAILED, Code.CONTROLLER_CHILD_FAILED)
 def untested_blame(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
     """Return the suspects of a refusal or of a failed start. Raises BudgetExhausted."""
     if refusers := refusers_of(case, findings):
-        return _blame_for_refusal(case, refusers, budget)
+        return _blame_for_refusal(case, findings, refusers, budget)
     if not any(map(_may_fail_at_start, findings)):
         return Blame()
     budget.raise_if_stopped()
@@ -54,7 +58,9 @@ def _may_fail_at_start(finding: Finding) -> bool:
     return finding.code in _FAILURES
 
 
-def _blame_for_refusal(case: Case, refusers: Sequence[Refuser], budget: SearchBudget) -> Blame:
+def _blame_for_refusal(
+    case: Case, findings: Sequence[Finding], refusers: Sequence[Refuser], budget: SearchBudget
+) -> Blame:
     logged = lasting_changes(case, budget.raise_if_stopped).changes
     suspects = {change.identity: change for each in refusers for change in each.changes_among(logged)}
     run = last_good_run(case)
@@ -63,10 +69,27 @@ def _blame_for_refusal(case: Case, refusers: Sequence[Refuser], budget: SearchBu
         run = last_good_run_of_equal_job(case) or run
     kinds = ", ".join(map(plural, _unrecorded_kinds_of(case, refusers)))
     limits = (f"the record lacks {kinds}",) if kinds else ()
+    after = 0 if run is None else run.position
+    refused_at = first_refusal_time(case, refusers, after) + WATCH_SKEW_US
+    named = [change for change in suspects.values() if change.position > after and change.at <= refused_at]
+    named += _changes_behind_refusal(case, findings, budget)
     if run is None:
-        return _name_changes(suspects.values(), limits)
-    since_run = [change for change in suspects.values() if change.position > run.position]
-    return _name_changes([*since_run, *run.differences], limits, is_harm=not run.differences)
+        return _name_changes(named, limits)
+    return _name_changes([*named, *run.differences], limits, is_harm=not run.differences)
+
+
+def _changes_behind_refusal(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> list[Change]:
+    """Return the changes of the cluster that would stop the job next. The refusal fails each other trial."""
+    causes = [each for each in findings if each.needs_change]
+    if len(causes) < 2:
+        return []
+
+    def outcome_without_refusal(copy: Case) -> Outcome:
+        obstacles = outcome_alone(copy, findings).obstacles - Counter([causes[0].code])
+        return Outcome(not obstacles, obstacles)
+
+    blame = blame_for_stuck_job(case, findings, budget, None, outcome_without_refusal)
+    return [change for change in blame.changes if change.last_run is None]
 
 
 def _name_changes(changes: Iterable[Change], limits: tuple[str, ...] = (), *, is_harm: bool = False) -> Blame:

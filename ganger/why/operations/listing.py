@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.changes import Operation
+from ganger.domain.findings.changes import Action, Change, Operation
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
@@ -205,7 +205,7 @@ def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> 
     by_change: dict[Hashable, _Account] = {}
 
     def account_of(operation: Operation) -> _Account:
-        identities = [change.identity for change in operation.changes]
+        identities = list(map(_account_key, operation.changes))
         if known := next(filter(None, map(by_change.get, identities)), None):
             return known
         accounts.append(_Account(operation))
@@ -222,6 +222,12 @@ def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> 
         for operation in victim.suspects.operations:
             account_of(operation).is_suspect = True
     return sorted(accounts, key=lambda each: each.operation.changes[0].position)
+
+
+def _account_key(change: Change) -> Hashable:
+    """One edit of a service is both a rollout and a difference from its last run."""
+    is_edit_of_job = change.action in (Action.ROLLED_OUT, Action.RESUBMITTED)
+    return (change.position, change.ref) if is_edit_of_job else change.identity
 
 
 def _is_dip(operation: Operation, blamed: Sequence[Operation]) -> bool:

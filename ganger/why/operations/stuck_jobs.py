@@ -144,8 +144,8 @@ class StuckJobs:
             findings = findings_of(tried)
         shown, prospect = shown_findings_and_prospect(tried, findings)
         waits = prospect is not None and prospect.outlook is Outlook.WAITING
-        if waits and harm is JobHarm.CANNOT_START and any(each.needs_change for each in findings):
-            self.waiting.append(WaitingJob(job, case.state, findings))
+        if waits and any(each.needs_change for each in findings):
+            self._note_wait(WaitingJob(job, case.state, findings), is_at_end=harm is JobHarm.CANNOT_START)
         if prospect is not None and prospect.outlook is Outlook.UNKNOWN and harm is JobHarm.CANNOT_START:
             self._search.undecided.append(job)
         is_rejected = was_rejected_by_check(case)
@@ -167,6 +167,12 @@ class StuckJobs:
             victim = self._without_trial(victim, blame, case, findings)
         self._found[job].append(victim)
         return victim
+
+    def _note_wait(self, wait: WaitingJob, *, is_at_end: bool) -> None:
+        if is_at_end:
+            self.waiting.append(wait)
+        elif all(each.job != wait.job for each in self.waiting):
+            self._search.ended_waits[wait.job.key] = None
 
     def _without_trial(self, victim: Victim, blame: Blame, case: Case, findings: Sequence[Finding]) -> Victim:
         """Add what is known of a job that no trial explains."""

@@ -53,6 +53,7 @@ class HarmSearch:
         self.refusing_namespaces: set[str] = set()
         self.was_cut_short = False
         self.unrepeated_preemptions: dict[str, None] = {}
+        self.ended_waits: dict[str, None] = {}
         self._late_parts: list[str] = []
         self._jobs_by_reason: defaultdict[str, dict[str, None]] = defaultdict(dict)
 
@@ -97,6 +98,9 @@ class HarmSearch:
         if self.unrepeated_preemptions:
             jobs = first_few(list(self.unrepeated_preemptions))
             yield f"ganger could not repeat a preemption of {jobs}, so it has tested no change for that."
+        if self.ended_waits:
+            jobs = first_few(list(self.ended_waits))
+            yield f"The earlier waits of {jobs} were not tested. To test a wait, end the period within it."
         if self.undecided:
             jobs = first_few([job.key for job in self.undecided])
             yield f"ganger cannot tell whether {jobs} can start, so it blames no change; ask `ganger why`."

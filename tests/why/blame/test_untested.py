@@ -281,3 +281,26 @@ def test_check_that_has_deactivated_the_workload_is_named(runs, words):
     runs.set_condition(workload, "Evicted", True, "DeactivatedDueToAdmissionCheck", message)
     assert runs.suspects() == ["AdmissionCheck/budget", "ClusterQueue/all"]
     assert list_changes(runs.recorded()).any_hurt
+
+
+@pytest.mark.slow
+def test_edit_after_the_first_refusal_is_not_named(runs):
+    runs.run_well("v1")
+    webhook = runs.add_webhook()
+    runs.be_refused("v1")
+    runs.wait(60)
+    webhook["webhooks"][0]["failurePolicy"] = "Ignore"
+    runs.update(webhook)
+    assert [each.action for each in runs.why().changes] == ["created"]
+    *_, creation, edit = list_changes(runs.recorded(), with_harmless=True).operations
+    assert (len(creation.hurt), len(edit.hurt)) == (1, 0)
+
+
+@pytest.mark.slow
+def test_refusal_does_not_hide_a_cordon_that_would_stop_the_job_next(runs):
+    runs.run_well("v1")
+    for node in runs.nodes.values():
+        runs.update(node, spec={"unschedulable": True})
+    runs.add_webhook()
+    runs.be_refused("v1")
+    assert [each.partition("/")[0] for each in runs.suspects()] == ["Node", WEBHOOKS]

@@ -105,7 +105,9 @@ def _against_deletion(case: Case, stop: Stop) -> Remedy:
 
 def _against_drain(case: Case, stop: Stop) -> Remedy:
     if stop.detail == StopDetail.DELETION:  # no PodDisruptionBudget prevents that
-        return _against_deletion(case, stop)
+        return _cure(
+            Fix.CHECK_JOB, "ask your administrator to let it end before a drain, or save checkpoints"
+        )
     return _cure(Fix.CHECK_JOB, "agree on a PodDisruptionBudget with your administrator, or save checkpoints")
 
 
