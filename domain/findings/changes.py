@@ -64,6 +64,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """For larger Pods or a rollout: the nodes that got such a Pod, with the times, even if it is gone."""
     old_nodes: tuple[tuple[str, str], ...] = ()
     """For a rollout: the key of each Pod that it has moved, and the node of the old Pod."""
+    surplus: tuple[str, ...] = ()
+    """For an unfinished rollout: the keys of the new Pods that have replaced no old Pod."""
     pods_before: int = 0
     """How many Pods that service had before."""
     pods_after: int = 0

@@ -82,7 +82,9 @@ def growths_of_services(case: Case, week: RecentVersions, *, of_all: bool = Fals
         kind = kinds.get(service, service.kind)
         enlargements = enlargements_of(kind, service, lives, edits.get(service, ()))
         changes += enlargements
-        changes += rollouts_of(kind, service, lives, rollout_edits.get(service, ()), enlargements)
+        stored = case.state.read_objects.get(kind, {}).get(service.key)
+        wanted = _wanted_pods(stored.manifest) if stored else None
+        changes += rollouts_of(kind, service, lives, rollout_edits.get(service, ()), enlargements, wanted)
         if service not in kinds:
             changes += _changes_by_pods(week, service, lives)
     return sorted(changes, key=lambda change: change.position)

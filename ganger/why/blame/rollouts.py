@@ -5,7 +5,7 @@ it its time and its writer. Larger requests are changes of their own (`larger_po
 """
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Container, Hashable, Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -16,6 +16,7 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.owners import REVISION_HASH, TEMPLATE_HASH
 from ganger.history.recent_versions import Version
 from ganger.why.blame.service_pods import KINDS_WITH_ONE_ROLE, OLD, WATCH_LAG_US, DatedPod, Moment
@@ -68,9 +69,17 @@ def _is_of_template(field: FieldChange) -> bool:
 
 
 def rollouts_of(
-    kind: str, service: Ref, pods: Iterable[DatedPod], edits: Sequence[Moment], enlargements: Sequence[Change]
+    kind: str,
+    service: Ref,
+    pods: Iterable[DatedPod],
+    edits: Sequence[Moment],
+    enlargements: Sequence[Change],
+    wanted: int | None,
 ) -> Iterator[Change]:
-    """Yield a change for each rollout, unless one of `enlargements` says all that matters of it."""
+    """Yield a change for each rollout, unless one of `enlargements` says all that matters of it.
+
+    `wanted` is the number of Pods that the service wants now, if the log has it.
+    """
     if service.kind in SCHEDULED_KINDS:
         return
     revisions = _revisions_of(service, pods)
@@ -81,14 +90,18 @@ def rollouts_of(
         fields = _changed_fields(service, old, new)
         restores_fields = any(field.path[-1] != "image" for field in fields)
         is_larger = any(each.position in (moment.position, new.began.position) for each in enlargements)
-        if is_larger and not restores_fields:
-            continue
         replaced = _replaced_pods(old, new)
         made = _made_pods(service, new, len(replaced))
         taken_back = _time_of_rollback(old, revisions[index:])
         present = [] if taken_back else [pod for each in revisions[index:] for pod in each.pods if pod.pod]
         selects_other_nodes = any(field.path[1] in _PLACEMENT for field in fields)
         moves = dict(_moves(service, replaced, present if selects_other_nodes else made, present))
+        surplus: tuple[str, ...] = ()
+        if old.stays:
+            kept = [pod for each in revisions[:index] for pod in each.pods if pod.pod]
+            surplus = _surplus(service, kept, _successors_first(present, replaced, moves), wanted)
+        if is_larger and not (restores_fields or surplus):
+            continue
         bound = (each.pod.key for each in present if each.pod and each.node)
         yield Change(
             action=Action.ROLLED_OUT,
@@ -98,7 +111,8 @@ def rollouts_of(
             at=moment.at,
             writer=moment.writer,
             fields=fields,
-            pods=tuple(bound if restores_fields else moves),
+            pods=tuple(bound if restores_fields else dict.fromkeys([*moves, *surplus])),
+            surplus=surplus,
             old_nodes=tuple(moves.items()),
             rollout=tuple((each.node or "", each.origin.at) for each in made),
             taken_back=taken_back,
@@ -184,6 +198,27 @@ def _time_of_rollback(old: _Revision, later: Sequence[_Revision]) -> int | None:
     if old.stays and not any(each.stays for each in later):
         return max(each.end.at for each in later[0].pods if each.end)
     return next((each.began.at for each in later if each.key == old.key), None)
+
+
+def _successors_first(
+    present: Iterable[DatedPod], replaced: Iterable[DatedPod], moved: Container[str]
+) -> list[Pod]:
+    """Return the bound new Pods; first those that stand for an old Pod which is gone."""
+    left = {each.node for each in replaced if not each.pod}
+    bound = (each.pod for each in present if each.pod and each.node)
+    return sorted(bound, key=lambda pod: (pod.key not in moved, pod.node not in left))
+
+
+def _surplus(
+    service: Ref, old: Sequence[DatedPod], new: Sequence[Pod], wanted: int | None
+) -> tuple[str, ...]:
+    """Return the keys of the `new` Pods that the service does not need beside the `old` Pods that stay."""
+    if service.kind == "DaemonSet":
+        served = {each.node for each in old}
+        return tuple(pod.key for pod in new if pod.node in served)
+    if wanted is None:
+        return ()  # such Pods count as a growth
+    return tuple(pod.key for pod in new[max(wanted - len(old), 0) :])
 
 
 def _moves(

@@ -66,8 +66,8 @@ def current_manifests(case: Case, objects: Collection[ObjectKey]) -> dict[Object
 
 
 def added_pods(changes: Iterable[Change]) -> set[str]:
-    """Return the keys of the Pods by which services grew."""
-    return {key for change in changes if change.adds_pods for key in change.pods}
+    """Return the keys of the Pods by which services grew, and of the surplus Pods of rollouts."""
+    return {key for change in changes for key in (change.pods if change.adds_pods else change.surplus)}
 
 
 def shrinking_edits(changes: Iterable[Change], removed: Collection[str]) -> list[ShrinkPod]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.log.events import Payload
+from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import stored_workload_manifest
@@ -73,12 +74,24 @@ def case_once_submitted(case: Case) -> Case:
 
 def case_with_claims_retried(case: Case) -> Case:
     """Return the Case of a copy after the job's claims have noticed their new StorageClass, if any."""
-    real = (case.original or case).state
-    if case.state.volumes.classes.keys() <= real.volumes.classes.keys():
+    real = case.original
+    if real is None or not (claims := _claims_that_lacked_a_class(case, real)):
         return case
     from ganger.why.trial.retried_claims import events_of_retry
 
-    return _case_after(case, list(events_of_retry(real, case.trial(), case.job.pending)))
+    events = list(events_of_retry(real.trial(), case.trial(), claims))
+    return _case_after(case, events) if events else case
+
+
+def _claims_that_lacked_a_class(case: Case, real: Case) -> list[VolumeClaimFacts]:
+    volumes, known = case.state.volumes, real.state.volumes.classes
+    if not volumes.classes:
+        return []
+    keys = {
+        key for pod in case.job.pending if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)
+    }
+    claims = filter(None, map(volumes.claims.get, sorted(keys)))
+    return [each for each in claims if not each.is_bound and each.request.storage_class not in known]
 
 
 def unexplained_kueue_refusals(after: Case, before: Sequence[Finding]) -> list[Finding]:

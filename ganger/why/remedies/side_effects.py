@@ -41,7 +41,8 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     if not ended:
         return remedy
     by_job = _pods_by_job(case, stopped)
-    trims_services = remedy.kind.includes(Fix.SCALE_BACK) and not remedy.kind.includes(Fix.STOP_NEW_SERVICE)
+    ends_added_pods = remedy.kind.includes(Fix.SCALE_BACK, Fix.ROLL_BACK)
+    trims_services = ends_added_pods and not remedy.kind.includes(Fix.STOP_NEW_SERVICE)
     are_spare = remedy.stops_no_work or trims_services
     if job_of_queried_object(case) in by_job or any(
         case.cached(_protected_pods).must_keep_running(pods, are_idle=are_spare)

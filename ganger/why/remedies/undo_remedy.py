@@ -423,8 +423,9 @@ def _rollback_remedies(case: Case, changes: Sequence[Change]) -> Iterator[Remedy
     for rollouts in grouped(rollouts_among(changes), lambda change: change.ref):
         service = rollouts[0].ref
         edits = restoring_edits(case.state, rollouts, added_pods(changes))
+        surplus = added_pods(rollouts) - added_pods(change for change in changes if change.adds_pods)
         steps: list[Phrase] = []
-        if any(field.path[-1] != "image" for each in rollouts for field in each.fields):
+        if surplus or any(field.path[-1] != "image" for each in rollouts for field in each.fields):
             steps.append(("undo that rollout of ", service))
         if nodes := sorted({each.node for each in edits if each.node}):
             pods: Phrase = ("its Pods",) if steps else ("the Pods of ", service)
@@ -433,7 +434,7 @@ def _rollback_remedies(case: Case, changes: Sequence[Change]) -> Iterator[Remedy
             kind=Fix.ROLL_BACK,
             phrase=join_phrases(steps, ", and ")
             or ("move the Pods of ", service, " back to their old nodes"),
-            edits=tuple(edits),
+            edits=(*(DeleteObject("Pod", key) for key in sorted(surplus)), *edits),
             subjects=(service.subject,),
         )
 

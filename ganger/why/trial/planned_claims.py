@@ -16,6 +16,7 @@ from ganger.domain.kube.kinds import (
     STORAGE_CLASS,
     Kind,
 )
+from ganger.domain.kube.storage_classes import is_default_class
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import (
     Payload,
@@ -23,8 +24,12 @@ from ganger.domain.log.events import (
     PersistentVolumeClaimDeleted,
     PodAdded,
     ResourceClaimAdded,
+    StorageClassAdded,
+    StorageClassUpdated,
 )
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.why.trial.trial import Trial
+from ganger.worker.object_views import manifest_in
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch
@@ -60,10 +65,11 @@ class PlannedClaims:
 
     def _plan_volume(self, trial: Trial, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
         """Plan a claim that stays unbound until scheduling. Any other volume can be in any zone."""
-        if spec.get("storageClassName") is None:
-            spec = {**spec, "storageClassName": default_storage_class_name(objects) or ""}
-        storage_class = trial.state.volumes.classes.get(spec["storageClassName"])
-        if storage_class is None and _is_class_gone(trial, spec["storageClassName"]):
+        class_name = spec.get("storageClassName")
+        if class_name is None and (class_name := default_storage_class_name(objects)):
+            spec = {**spec, "storageClassName": class_name}
+        storage_class = trial.state.volumes.classes.get(class_name or "")
+        if storage_class is None and _is_class_gone(trial, class_name):
             self._volumes[name] = spec
         elif storage_class is None:
             self._unplannable[name] = "has no known StorageClass"
@@ -115,13 +121,30 @@ class PlannedClaims:
         return next(each for each in names if f"{namespace}/{each}" not in self._device_claims)
 
 
-def _is_class_gone(trial: Trial, name: str) -> bool:
-    """Whether an absent StorageClass was deleted, and has left no free volume. Another may only be unread."""
+def _is_class_gone(trial: Trial, name: str | None) -> bool:
+    """Whether an absent StorageClass once existed, and has left no free volume. Another may only be unread.
+
+    None stands for the default class.
+    """
     free = trial.state.volumes.volumes_with_claim_ref(None)
-    if not name or any(each.storage_class == name for each in free):
+    if name == "" or any(each.storage_class == (name or "") for each in free):
         return False
+    if name is None:
+        return _had_default_class(trial)
     subject = f"{STORAGE_CLASS.name}/{name}"
     return any(trial.cluster.log.history(subject, until=trial.state.position, limit=1))
+
+
+def _had_default_class(trial: Trial) -> bool:
+    log = trial.cluster.log
+    subjects = list(log.subjects_with_prefix(f"{STORAGE_CLASS.name}/"))
+    for _, stored in log.events_with_their_subject(subjects, until=trial.state.position):
+        event = EVENT_READER.decode_event(stored.type, stored.line)
+        if isinstance(event.payload, StorageClassAdded | StorageClassUpdated) and is_default_class(
+            manifest_in(event)
+        ):
+            return True
+    return False
 
 
 def _build_manifest(kind: Kind, metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> dict[str, Any]:

@@ -4,23 +4,37 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Raw
 
-from ganger.domain.kube.kinds import STORAGE_CLASS
+from ganger.domain.admission.claims.volume_claims import default_storage_class_name
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectGone, Payload, StorageClassUpdated
-from ganger.domain.state.objects import Pod
+from ganger.domain.log.events import ObjectGone, Payload, PersistentVolumeClaimUpdated, StorageClassUpdated
 from ganger.domain.state.state import State
+from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, SLOTS, stored_event_key
 from ganger.why.trial.trial import Trial
 
 
-def events_of_retry(real: State, trial: Trial, pods: Iterable[Pod]) -> Iterator[Payload]:
-    """Yield the events that take back what followed from the lack of a class, for the claims of `pods`."""
-    volumes = trial.state.volumes
-    keys = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
+def events_of_retry(real: Trial, trial: Trial, claims: Iterable[VolumeClaimFacts]) -> Iterator[Payload]:
+    """Yield the events that take back what followed from the lack of a class, for unbound `claims`.
+
+    As in Kubernetes, a claim that names no class gets a default class that comes later.
+    """
+    objects = trial.new_batch()
+    new_default = (
+        None if default_storage_class_name(real.new_batch()) else default_storage_class_name(objects)
+    )
     immediate = set()
-    for claim in filter(None, map(volumes.claims.get, sorted(keys))):
-        storage_class = volumes.class_of(claim)
-        if claim.is_bound or storage_class is None or storage_class.name in real.volumes.classes:
+    for claim in claims:
+        name = claim.request.storage_class
+        if new_default and not name and claim.volume is None:
+            manifest = objects.get(PERSISTENT_VOLUME_CLAIM.name, claim.key) or {}
+            spec = manifest.get("spec") or {}
+            if spec.get("storageClassName") is None:  # "" asks for a volume without a class
+                name = new_default
+                assigned = {**manifest, "spec": {**spec, "storageClassName": name}}
+                yield PersistentVolumeClaimUpdated(key=claim.key, object=Raw(canonical_json(assigned)))
+        storage_class = trial.state.volumes.classes.get(name)
+        if storage_class is None:
             continue
         yield from _without_kube_events(trial.state, claim.key.partition("/")[0], claim.uid)
         if not storage_class.waits_for_consumer:

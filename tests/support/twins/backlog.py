@@ -35,6 +35,9 @@ class Backlog(Script):
         runs = {name: self.submit(name, size) for name, size in self._sizes.items()}
         return {name for name, run in runs.items() if run.is_running}
 
+    def edit_template(self, **spec):
+        self._job = merged(self._job, {"spec": {"template": {"spec": spec}}})
+
     def put(self, manifest):
         self._make(Change(manifest, manifest, "edited"))
 

@@ -74,6 +74,43 @@ def test_deleted_class_blocks_the_next_run(sqlite_store):
     assert not backlog.submit_all()
 
 
+def default_class(value, **fields):
+    annotations = {"storageclass.kubernetes.io/is-default-class": value}
+    return sample("volumes", "StorageClass", metadata={"annotations": annotations}, **fields)
+
+
+def backlog_that_uses(storage_class):
+    """Return a backlog whose job runs repeatedly, with a volume that names no class."""
+    backlog = Backlog({"train": 1}, "volumes")
+    backlog.put(storage_class)
+    backlog.delete({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "old"}})
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "60Gi"}}}
+    backlog.edit_template(volumes=[{"name": "d", "ephemeral": {"volumeClaimTemplate": {"spec": claim}}}])
+    backlog.cluster.wait(8 * 24 * 3600)
+    backlog.run_each_once()
+    backlog.run_each_once()
+    return backlog
+
+
+@pytest.mark.parametrize("mode", ["WaitForFirstConsumer", "Immediate"])
+def test_claim_without_a_class_gets_the_restored_default(sqlite_store, mode):
+    backlog = backlog_that_uses(default_class("true", volumeBindingMode=mode))
+    backlog.put(default_class("false", volumeBindingMode=mode))
+    assert not backlog.submit_all()
+    answer = ask(backlog, sqlite_store)
+    assert [each.object for each in answer.changes or ()] == ["StorageClass/fast"]
+    assert any("back to true, if" in each.change for each in answer.would_help if each.proved)
+
+
+@pytest.mark.parametrize("change", [Backlog.put, Backlog.delete])
+def test_lost_default_class_blocks_the_next_run(sqlite_store, change):
+    backlog = backlog_that_uses(default_class("true"))
+    change(backlog, default_class("false"))
+    (loss,) = list_changes(write_record(sqlite_store, backlog.cluster.record().batches)).operations
+    assert [(each.job, each.harm) for each in loss.hurt] == [("Job/team/train", "nextRunCannotStart")]
+    assert not backlog.submit_all()
+
+
 def test_selector_that_admission_gave_the_pods_goes_with_its_change(sqlite_store):
     backlog = Backlog({"train": 1}, "limits")
     backlog.put(sample("limits", "RuntimeClass", scheduling={"nodeSelector": {"runtime": "other"}}))

@@ -3,6 +3,7 @@
 import pytest
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.testing.manifests import node, pod
 from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
@@ -21,10 +22,16 @@ def replica(version, node_name="n1", suffix="a", **fields):
     return made
 
 
-def deployment(version):
-    spec = {"replicas": 1, "template": {"spec": replica(version, None)["spec"]}}
+def deployment(version, replicas=1):
+    spec = {"replicas": replicas, "template": {"spec": replica(version, None)["spec"]}}
     metadata = {"name": "web", "namespace": "shop"}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": metadata,
+        "spec": spec,
+        SUMMARY: {"wantedPods": replicas},
+    }
 
 
 def record_of(store, first, *later):
@@ -79,3 +86,30 @@ def test_tenant_learns_nothing_about_a_foreign_rollout(sqlite_store):
     answer = answer_for(record, {"cpu": "4"}, sees=lambda subject: "/shop" not in subject)
     assert [each.action for each in answer.changes] == ["rolledOut"]
     assert not any(word in repr(answer) for word in ("shop", "web", "app:v"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("replicas", "is_blamed"), [(1, True), (2, False)])
+def test_unfinished_rollout_is_blamed_only_for_its_surplus_pods(sqlite_store, replicas, is_blamed):
+    old = [replica("v1", "n2"), replica("v1", suffix="b")][:replicas]
+    record = ChangingCluster(sqlite_store, node("n1"), node("n2"), deployment("v1", replicas), *old)
+    position = record.put(deployment("v2", replicas))
+    for each in old[1:]:
+        record.delete(each)
+    record.put(replica("v2"))
+
+    answer = answer_for(record, {"cpu": "4"})
+    assert [each.position for each in answer.changes or ()] == [position] * is_blamed
+    undoings = [each for each in answer.would_help if "undo that rollout" in each.change]
+    assert [each.proved for each in undoings] == [True] * is_blamed
+
+
+@pytest.mark.slow
+def test_surge_pod_of_a_daemon_set_goes_with_its_rollout(sqlite_store):
+    old, new = replica("v1"), replica("v2")
+    for each in old, new:
+        each["metadata"]["ownerReferences"][0].update(kind="DaemonSet", name="web", uid="web")
+    record = ChangingCluster(sqlite_store, node("n1", cpu="12"), old)
+    position = record.put(new)
+
+    assert [each.position for each in answer_for(record, {"cpu": "4"}).changes] == [position]
