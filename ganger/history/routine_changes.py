@@ -62,7 +62,7 @@ def is_routine_deletion(kind: str, manifest: Manifest | None) -> bool:
 
 
 def lacks_former_volume(deletion: Change, successor: Manifest) -> bool:
-    """Whether a deleted claim had a volume that no provisioner made, and the new claim of its name has none."""
+    """Whether a deleted claim had a volume that no provisioner made, and its successor has none."""
     if deletion.kind != PERSISTENT_VOLUME_CLAIM.name or value_at(successor, ("spec", "volumeName")):
         return False
     volume = value_at(deletion.manifest or {}, ("spec", "volumeName"))
