@@ -165,8 +165,9 @@ def _build_root_cause(
     enclosing = path
     kind_on_nodes = misfit.kind
     has_unusable_claim = misfit.kind in _CLAIM_CAUSES and not shapes[0].nodes
-    if has_unusable_claim:
-        enclosing = []  # no domain would do
+    if has_unusable_claim:  # no domain would do
+        enclosing = []
+        pinned = domain = None
     elif pinned is not None and best is not None and (pinned is last or best.domain != domain):
         # The Pods' findings are about the first domain by name, which says nothing of the best domain.
         enclosing = []
