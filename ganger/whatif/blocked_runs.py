@@ -47,7 +47,7 @@ def runs_blocked_by_change(
     if not any(map(_may_block_runs, outcomes)) or is_dump(parent, forks[0].state):
         return (), ()
     from ganger.report.projection import ProjectionStopped, build_projection
-    from ganger.why.operations.next_runs import blocked_next_runs
+    from ganger.why.operations.next_runs import blocked_cron_runs, blocked_next_runs
 
     try:
         rows = build_projection(parent, moment.now - WEEK_US, moment.now, late).jobs
@@ -56,6 +56,7 @@ def runs_blocked_by_change(
     logged = Case(parent, parent.state_at(moment.position), moment.now, NO_JOB)
     without, changed = (replace(case_in_fork(fork, NO_JOB), original=logged) for fork in forks)
     edited = {f"{each.kind.name}/{each.key}" for each in outcomes}
+    of_cron_jobs = blocked_cron_runs(logged, SearchBudget(None, late), forks=(without, changed))
     runs = blocked_next_runs(logged, rows, SearchBudget(None, late), forks=(without, changed))
     blocked = (
         BlockedNextRun(
@@ -63,10 +64,10 @@ def runs_blocked_by_change(
             ran_once=run.ran_once,
             because=Audience(run.job.namespace).render(run.cause.summary),
         )
-        for run in runs.blocked
+        for run in (*of_cron_jobs.blocked, *runs.blocked)
         if run.job.subject not in edited
     )
-    return tuple(blocked), runs.unexamined
+    return tuple(blocked), (*of_cron_jobs.unexamined, *runs.unexamined)
 
 
 def _may_block_runs(outcome: RequestOutcome) -> bool:

@@ -63,11 +63,11 @@ class GoodRun(NamedTuple):
     """The positions of its Pods, if the job was written as in the present run."""
 
 
-def read_job_versions(case: Case, owner: Ref, reader: JobReader) -> list[JobVersion]:
+def read_job_versions(case: Case, owner: Ref, reader: JobReader, limit: int = MAX_EVENTS) -> list[JobVersion]:
     """Return the versions of the jobs of one kind in the history of `owner`, the oldest first."""
     versions: list[JobVersion] = []
     newest: dict[str, JobVersion] = {}
-    for event in recent_events(case, log_subject_of_job(owner)):
+    for event in recent_events(case, log_subject_of_job(owner), limit):
         seen = event.payload
         if not isinstance(seen, ev.ObjectObserved) or seen.kind != reader.declared.name:
             continue

@@ -20,9 +20,9 @@ from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.checks.common.job_parts import metadata_of
+from ganger.why.next_runs.logged_runs import is_deletion
+from ganger.why.next_runs.past_jobs import is_under_way
 from ganger.why.operations.items import JobHarm
-from ganger.why.operations.logged_runs import is_deletion
-from ganger.why.operations.past_jobs import is_under_way
 from ganger.why.operations.period import Period
 from ganger.why.operations.victims import HarmSearch, Victim
 

@@ -15,7 +15,6 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.report.projection import ProjectionStopped, build_projection
-from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.concluding import main_detail_of
 from ganger.why.answer.shown_changes import render_changes, render_operation
@@ -25,7 +24,7 @@ from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.operations.deleted_jobs import deleted_jobs
 from ganger.why.operations.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
-from ganger.why.operations.next_runs import blocked_next_runs
+from ganger.why.operations.next_runs import NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.why.operations.stopped_jobs import stopped_jobs
 from ganger.why.operations.stuck_jobs import StuckJobs
@@ -181,15 +180,15 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
     rows = [row for row in projection.jobs if search.sees(row.ref.subject)]
     yield from stopped_jobs(period, rows, operations, search)
     yield from deleted_jobs(period, rows, operations, search)
-    yield from _next_runs(period, rows, search)
+    budget, on_progress = search.new_budget(), partial(search.on_progress, "next runs")
+    yield from _next_runs(period, blocked_cron_runs(end, budget, search.sees, on_progress), search)
+    yield from _next_runs(period, blocked_next_runs(end, rows, budget, search.sees, on_progress), search)
     yield from stuck.earlier(rows)
     if any(each.taken_back is None for each in operations):
         yield from delayed_jobs(period, stuck.waiting, search)
 
 
-def _next_runs(period: Period, rows: Sequence[JobRow], search: HarmSearch) -> Iterator[Victim]:
-    on_progress = partial(search.on_progress, "next runs")
-    runs = blocked_next_runs(period.end, rows, search.new_budget(), search.sees, on_progress)
+def _next_runs(period: Period, runs: NextRuns, search: HarmSearch) -> Iterator[Victim]:
     search.sentences += runs.unexamined
     for run in runs.blocked:
         harm = JobHarm.IF_SUBMITTED_AGAIN if run.ran_once else JobHarm.NEXT_RUN

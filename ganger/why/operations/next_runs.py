@@ -9,21 +9,18 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Final, NamedTuple
 
-from msgspec import structs
-
 from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.report.rows import JobRow
-from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.operations.past_jobs import CRON_JOB, PastJob, equal_past_jobs
-from ganger.why.operations.resubmission import Resubmission, TestedRun, without_stuck_jobs
-from ganger.why.outlook.prospect import prospect_of
+from ganger.why.next_runs.cron_jobs import active_cron_jobs
+from ganger.why.next_runs.past_jobs import CRON_JOB, PastJob, equal_past_jobs
+from ganger.why.next_runs.resubmission import Resubmission, TestedRun, without_stuck_jobs
 from ganger.why.remedies.proving import with_remedies
 from ganger.why.remedies.unsubmitted_jobs import (
     adapt_to_unsubmitted_job,
@@ -55,12 +52,9 @@ class BlockedRun:
     @cached_property
     def cause(self) -> Finding:
         """The cause that the end of other jobs does not lift."""
-        prospect = prospect_of(self.case, self.findings)
-        cause = prospect.remains or self.findings[0]
-        if cause.shortage is None:
-            return cause
-        as_submitted = [structs.replace(self.findings[0], status=Effect.BLOCKS), *self.findings[1:]]
-        return lasting_cause_first(self.case, as_submitted, prospect)[0]
+        cause = TestedRun(self.case, self.findings).cause
+        assert cause is not None
+        return cause
 
     def first_remedy(self, budget: SearchBudget) -> Remedy | None:
         """Return the remedy that `why` would show first; None if there is none."""
@@ -99,6 +93,23 @@ class NextRuns(NamedTuple):
     unexamined: tuple[str, ...] = ()
 
 
+def blocked_cron_runs(
+    case: Case,
+    budget: SearchBudget,
+    sees: Callable[[str], bool] = always_visible,
+    on_progress: Callable[[int, int], None] = lambda done, total: None,
+    *,
+    forks: tuple[Case, Case] | None = None,
+) -> NextRuns:
+    """Return the next runs of CronJobs that cannot start at the moment of `case`, with the changes to blame.
+
+    With `forks`, the cluster without and with a change, return the runs that only this change blocks, and
+    blame nothing.
+    """
+    lists = [[PastJob(ref, None)] for ref in active_cron_jobs(case) if sees(ref.subject)]
+    return _Search(case, budget, sees, forks).test_all(lists, on_progress)
+
+
 def blocked_next_runs(
     case: Case,
     rows: Iterable[JobRow],
@@ -108,22 +119,12 @@ def blocked_next_runs(
     *,
     forks: tuple[Case, Case] | None = None,
 ) -> NextRuns:
-    """Return the next runs that cannot start at the moment of `case`, with the changes to blame.
-
-    `rows` must cover the seven days before. With `forks`, the cluster without and with a change, return the
-    runs that only this change blocks, and blame nothing.
-    """
+    """Like `blocked_cron_runs`, for the other jobs. `rows` must cover the seven days before `case`."""
     try:
         lists = equal_past_jobs(case, rows, sees, budget.raise_if_stopped)
     except BudgetExhausted:
         return NextRuns(unexamined=(NONE_TESTED,))
-    search = _Search(case, budget, sees, forks)
-    for done, equal in enumerate(lists):
-        on_progress(done, len(lists))
-        search.test(equal)
-    on_progress(len(lists), len(lists))
-    blocked = sorted(search.blocked, key=lambda run: (run.ran_once, run.job.key, run.job.kind))
-    return NextRuns(tuple(blocked), tuple(_describe_untested(search.untested)))
+    return _Search(case, budget, sees, forks).test_all(lists, on_progress)
 
 
 class _Search:
@@ -139,6 +140,15 @@ class _Search:
         self._cluster = case if forks is None else forks[1]
         self.blocked: list[BlockedRun] = []
         self.untested: dict[str, list[Ref]] = defaultdict(list)
+
+    def test_all(
+        self, lists: Sequence[Sequence[PastJob]], on_progress: Callable[[int, int], None]
+    ) -> NextRuns:
+        for done, equal in enumerate(lists):
+            on_progress(done, len(lists))
+            self.test(equal)
+        blocked = sorted(self.blocked, key=lambda run: (run.ran_once, run.job.key, run.job.kind))
+        return NextRuns(tuple(blocked), tuple(_describe_untested(self.untested)))
 
     def test(self, equal: Sequence[PastJob]) -> None:
         """Test the first of some equal jobs, and note the result for all."""
@@ -168,10 +178,6 @@ class _Search:
             hidden = self._blame(without_stuck_jobs(tested))
             ends_stuck_jobs = bool(hidden.changes)
             blame = hidden if hidden.changes or hidden.limits else blame
-        if equal[0].ref.kind == CRON_JOB.kind.name:  # each has its own edits to blame
-            for other in equal[1:]:
-                self.test([other])
-            equal = equal[:1]
         remedies: list[Remedy] = []
         repeats = run.has_earlier_pods
         for job in equal:

@@ -18,7 +18,7 @@ from ganger.why.blame.last_run import changes_before_next_run
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.operations.listing import list_changes
-from ganger.why.operations.next_runs import NONE_TESTED, blocked_next_runs
+from ganger.why.operations.next_runs import NONE_TESTED, NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.why.operations.wording import ChangesWording
 from support.commands.cli_world import Ganger
 from support.objects import devices
@@ -78,7 +78,10 @@ class Record:
         with observed(self._folder, self.changes, declarations=OWN_KINDS) as cluster:
             state = cluster.state_at(cluster.position - back)
             case = Case(cluster, state, state.at, NO_JOB)
-            yield blocked_next_runs(case, build_projection(cluster).jobs, budget or SearchBudget(), **options)
+            budget = budget or SearchBudget()
+            cron = blocked_cron_runs(case, budget, **options)
+            others = blocked_next_runs(case, build_projection(cluster).jobs, budget, **options)
+            yield NextRuns(cron.blocked + others.blocked, cron.unexamined + others.unexamined)
 
     def blocked(self, **options):
         """Return the names of the objects to blame, by the name of each blocked job."""

@@ -10,7 +10,7 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.state import State
-from ganger.why.operations.logged_runs import KINDS_BY_NAMING_FIELD
+from ganger.why.next_runs.logged_runs import KINDS_BY_NAMING_FIELD
 from ganger.why.trial.repeated_runs import RunObject
 
 _IGNORED_FIELDS: Final = frozenset(("image", "schedule", "templateName", "ganger.dev/run-seconds"))

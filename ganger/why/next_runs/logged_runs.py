@@ -16,6 +16,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.kueue import queue_name_of
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.domain.workloads.read_kinds.policies import SERVICE_ACCOUNT
@@ -24,7 +25,14 @@ from ganger.history.followed_pods import decode_in_order, read_events_of
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import descendant_group_events, find_root_composites, log_subject_of_job
 from ganger.report.rows import JobRow
-from ganger.why.blame.past_runs import PastPods, facts_if_valid, gang_minimums, recent_events
+from ganger.why.blame.past_runs import (
+    PastPods,
+    facts_if_valid,
+    gang_minimums,
+    has_started,
+    read_job_versions,
+    recent_events,
+)
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.worker.object_views import record_of
@@ -42,6 +50,7 @@ KINDS_BY_NAMING_FIELD: Final = {
 
 _NAMING_FIELD: Final = re.compile(f'"({"|".join(KINDS_BY_NAMING_FIELD)})":"([^"]+)"')
 _KINDS_OF_GANGS: Final = (*GROUP_KINDS, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
+_EVENTS_OF_LAST_JOBS: Final = 200
 _TOGETHER_US: Final = 60 * SECOND
 """Deletions that follow each other within this time are one clean-up."""
 
@@ -91,6 +100,15 @@ def job_as_submitted(case: Case, row: JobRow, objects: Iterable[RunObject]) -> R
             if facts is not None and facts.suspended:
                 return each
     return versions[-1]
+
+
+def last_started_job_of(case: Case, cron_job: Ref) -> RunObject | None:
+    """Return the newest Job of a CronJob that has started; None if its recent history has none."""
+    reader = readers_in(case.state)[BatchJobReader.declared.name]
+    for version in reversed(read_job_versions(case, cron_job, reader, limit=_EVENTS_OF_LAST_JOBS)):
+        if has_started(case, reader, version):
+            return RunObject(reader.declared.name, version.ref.key, dict(version.manifest))
+    return None
 
 
 def objects_named_by(manifest: Manifest, namespace: str) -> Iterator[tuple[str, str]]:

@@ -26,7 +26,7 @@ from ganger.report.tracked_pods import SERVICE_PREFIXES
 from ganger.store.chain import StoredEvent
 from ganger.why.blame.series import series_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.operations.logged_runs import (
+from ganger.why.next_runs.logged_runs import (
     first_position_of,
     is_deleted_with,
     is_deletion,
@@ -36,7 +36,7 @@ from ganger.why.operations.logged_runs import (
     objects_named_by,
     position_before,
 )
-from ganger.why.operations.run_digests import digest_of_run
+from ganger.why.next_runs.run_digests import digest_of_run
 from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.worker.object_views import record_of
 
@@ -48,7 +48,7 @@ _OTHER_SERVICES: Final = ("DaemonSet", "Node", "RayService", "ReplicaSet", "Repl
 
 
 class PastJob(NamedTuple):
-    """A job that may run again. `last_run` is None for a CronJob without a run in the week."""
+    """A job that may run again. `last_run` is None for a CronJob, whose template is the next run."""
 
     ref: Ref
     last_run: JobRow | None
@@ -65,19 +65,12 @@ class _Named(NamedTuple):
 def equal_past_jobs(
     case: Case, rows: Iterable[JobRow], sees: Callable[[str], bool], stop: Callable[[], None]
 ) -> list[list[PastJob]]:
-    """Return the CronJobs, and the jobs of the week that have no run now, in lists of equal jobs.
+    """Return the jobs of the week that have no run now, in lists of equal jobs. CronJobs are left out.
 
     The lists with a job that repeats come first. `stop` raises an error to end the reading.
     """
     by_series = _runs_by_series(case, rows, sees, stop)
     equal: dict[Hashable, list[PastJob]] = defaultdict(list)
-    for cron_job in _active_cron_jobs(case):
-        ref = Ref.parse(cron_job.subject)
-        if sees(ref.subject):
-            last, likeness = _last_start_among(case, by_series.get(ref, ()))
-            equal[ref.namespace, digest_of_run(case.state, ref, [cron_job]), likeness].append(
-                PastJob(ref, last)
-            )
     for series, names in by_series.items():
         if series.kind == CRON_JOB.kind.name and CRON_JOB.name in case.state.read_objects:
             continue
@@ -96,16 +89,6 @@ def is_namespace_gone(case: Case, namespace: str) -> bool:
     if record is not None:
         return "deletionTimestamp" in case.cluster.manifest_at(record.manifest)["metadata"]
     return any(case.cluster.log.history(f"{NAMESPACE.name}/{namespace}", until=case.state.position, limit=1))
-
-
-def _active_cron_jobs(case: Case) -> Iterator[RunObject]:
-    for key, stored in sorted(case.state.read_objects.get(CRON_JOB.name, {}).items()):
-        manifest = stored.manifest
-        if (
-            not (manifest.get("spec") or {}).get("suspend")
-            and "deletionTimestamp" not in manifest["metadata"]
-        ):
-            yield RunObject(CRON_JOB.name, key, manifest)
 
 
 def _started_in_week(case: Case, row: JobRow) -> bool:

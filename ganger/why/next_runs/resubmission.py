@@ -9,12 +9,13 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final, NamedTuple
 
+from msgspec import structs
 from msgspec.json import decode
 
 from ganger.domain.errors import Refused
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Finding, Outlook, Stage
+from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -26,12 +27,13 @@ from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.submitted_job import findings_at_stages
-from ganger.why.operations.logged_runs import LoggedRun
-from ganger.why.operations.past_jobs import CRON_JOB, PastJob
+from ganger.why.next_runs.logged_runs import LoggedRun, last_started_job_of
+from ganger.why.next_runs.past_jobs import CRON_JOB, PastJob
 from ganger.why.outlook.prospect import (
     ends_of_other_jobs,
     findings_left_for_job_alone,
@@ -63,6 +65,18 @@ class TestedRun(NamedTuple):
     findings: Sequence[Finding] = ()
     doubt: Phrase = ()
     is_stand_in: bool = False
+
+    @property
+    def cause(self) -> Finding | None:
+        """The cause that the end of other jobs does not lift; None unless the run cannot start."""
+        if self.case is None:
+            return None
+        prospect = prospect_of(self.case, self.findings)
+        cause = prospect.remains or self.findings[0]
+        if cause.shortage is None:
+            return cause
+        as_submitted = [structs.replace(self.findings[0], status=Effect.BLOCKS), *self.findings[1:]]
+        return lasting_cause_first(self.case, as_submitted, prospect)[0]
 
 
 class Resubmission:
@@ -108,8 +122,14 @@ class Resubmission:
             yield from self._tests_of_pods(cluster, self._run)
 
     @cached_property
+    def _last_job(self) -> RunObject | None:
+        if self._run is not None:
+            return self._run.job
+        return last_started_job_of(self._logged, self._job.ref)
+
+    @cached_property
     def _job_object(self) -> RunObject | None:
-        last = None if self._run is None else self._run.job
+        last = self._last_job
         state = self._logged.state
         if self._job.ref.kind == CRON_JOB.kind.name:
             manifest = state.read_objects[CRON_JOB.name][self._job.ref.key].manifest
@@ -124,7 +144,7 @@ class Resubmission:
         """Only a CronJob can lack a last run, or name another scheduler than that run."""
         if job.kind != CRON_JOB.name:
             return True
-        last = None if self._run is None else self._run.job
+        last = self._last_job
         template = ManifestSection(job.manifest).at("spec", "jobTemplate")
         return last is not None and _scheduler_of(template) == _scheduler_of(ManifestSection(last.manifest))
 
