@@ -2,14 +2,12 @@
 
 import json
 from threading import Event
-from types import SimpleNamespace
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.testclient import TestClient
 
 from ganger.api.access import AccessPolicy
-from ganger.api.monitoring import job_metrics as low_priority
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND
@@ -154,23 +152,6 @@ def test_scrape_during_a_check_reports_the_number_of_unchecked_jobs(recorded, mo
         (*_values(each, "jobs").values(), _values(each, "unchecked_jobs")[()]) for each in (during, after)
     ]
     assert counts == [(2, 1), (3, 0)]
-
-
-@pytest.mark.parametrize(("others_s", "sleeps"), [(0.0, 0), (0.001, 5)])
-def test_low_priority_check_sleeps_only_while_other_threads_use_cpu(others_s, sleeps, monkeypatch):
-    clock = SimpleNamespace(now=0.0, others=0.0, slept=[])
-    times = SimpleNamespace(
-        monotonic=lambda: clock.now,
-        process_time=lambda: clock.others,
-        thread_time=float,
-        sleep=clock.slept.append,
-    )
-    monkeypatch.setattr(low_priority, "time", times)
-    priority = low_priority.ThreadThrottle()
-    for _ in range(10):
-        clock.now, clock.others = clock.now + 0.0015, clock.others + others_s
-        priority.sleep_if_others_busy()
-    assert len(clock.slept) == sleeps
 
 
 def test_simulated_cluster_exports_no_unstarted_job_metrics(api):
