@@ -1,9 +1,11 @@
 """Lists the operations of a period, each with the jobs that it has hurt (decision 73)."""
 
+import math
 import time
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -32,6 +34,8 @@ from ganger.why.operations.tested_changes import can_be_judged
 from ganger.why.operations.victims import HarmSearch, OnProgress, Victim
 from ganger.why.operations.waiting_jobs import delayed_jobs
 from ganger.worker.cluster import Cluster
+
+_NOT_FINISHED: Final = "The search has not finished, so more jobs may be hurt."
 
 
 @dataclass
@@ -75,23 +79,91 @@ def list_changes(
     """Return the operations between two moments that have hurt a job; by default, those of the last day.
 
     With a `position`, return the operation that has a change there, with its objects and remedies. Its
-    period begins with it. `deadline` is in seconds, and `unwanted` returns True once the reader has left.
+    period begins with it. `deadline` is in seconds.
     Raises BadRequest for a source without a history, and NotFound for a position of no operation.
     """
-    ends = None if deadline is None else time.monotonic() + deadline
-    search = HarmSearch(
-        sees, lambda: unwanted() or (ends is not None and time.monotonic() >= ends), on_progress
-    )
-    with skipping_damage():
-        end = case_at_end(cluster, since, until)
-        if position is None:
-            return _all_operations(period_until(end, since), search, with_harmless=with_harmless)
-        return _one_operation(end, since, position, search)
+    ends = math.inf if deadline is None else time.monotonic() + deadline
+    search = ChangesSearch(cluster, since, until, position=position, with_harmless=with_harmless, sees=sees)
+    return search.run(lambda: unwanted() or time.monotonic() >= ends, on_progress)
 
 
-def _all_operations(period: Period, search: HarmSearch, *, with_harmless: bool) -> Changes:
-    operations = _read_operations(period.end, period.since.now, search)
-    victims = _all_victims(period, operations, search)
+class _Found(NamedTuple):
+    """What a search has found. `victims` grows while the search runs."""
+
+    period: Period
+    operations: Sequence[Operation]
+    victims: list[Victim]
+
+
+class ChangesSearch:
+    """The search of `list_changes`. While one thread runs it, other threads may ask for `answer_so_far`.
+
+    The constructor fixes the end of the period, and raises the errors of a wrong period.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        since: Moment | None = None,
+        until: Moment | None = None,
+        *,
+        position: int | None = None,
+        with_harmless: bool = False,
+        sees: Callable[[str], bool] = always_visible,
+    ) -> None:
+        self._since = since
+        self._position = position
+        self._with_harmless = with_harmless
+        self._sees = sees
+        with skipping_damage():
+            self._end = case_at_end(cluster, since, until)
+            self._found = _Found(self._period_of([]), [], [])
+
+    @property
+    def period(self) -> Period:
+        """The period of one operation begins earlier once the search has read that operation."""
+        return self._found.period
+
+    def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Changes:
+        """Search until `is_late` returns True. `on_progress` is never called while a lock is held."""
+        search = HarmSearch(self._sees, is_late, on_progress)
+        with skipping_damage():
+            operations = _read_operations(self._end, self._oldest_change_time(), search)
+            found = self._found = _Found(self._period_of(operations), operations, [])
+            for victim in _find_victims(found.period, operations, search):
+                found.victims.append(victim)
+            search.was_cut_short = any(search.unexamined()) and search.is_late()
+            return self._answer(found, search)
+
+    def answer_so_far(self) -> Changes:
+        """Return the victims that were found so far, without remedies. Nothing counts as harmless yet."""
+        search = HarmSearch(self._sees, lambda: True, lambda what, done, total: None)
+        search.was_cut_short = True
+        search.sentences.append(_NOT_FINISHED)
+        found = self._found
+        victims = [each._replace(first_remedy=None) for each in found.victims.copy()]
+        with skipping_damage():
+            return self._answer(found._replace(victims=victims), search)
+
+    def _oldest_change_time(self) -> int:
+        if self._position is None:
+            return self.period.since.now
+        return self._end.cluster.event(self._position).at
+
+    def _period_of(self, operations: Sequence[Operation]) -> Period:
+        if self._position is None:
+            return period_until(self._end, self._since)
+        before = _moment_before_operation(self._end, self._position, operations)
+        return period_until(self._end, self._since or before)
+
+    def _answer(self, found: _Found, search: HarmSearch) -> Changes:
+        if self._position is None:
+            return _all_operations(found, search, with_harmless=self._with_harmless)
+        return _one_operation(found, self._position, search)
+
+
+def _all_operations(found: _Found, search: HarmSearch, *, with_harmless: bool) -> Changes:
+    period, operations, victims = found
     accounts = _accounts_of(operations, victims)
     visible = [each for each in accounts if each.victims or _is_visible(each.operation, search)]
     in_period = [each for each in visible if each.is_in(period)]
@@ -124,18 +196,21 @@ def _possibly_hurt(victims: Iterable[Victim]) -> Iterable[Victim]:
     return first.values()
 
 
-def _one_operation(end: Case, since: Moment | None, position: int, search: HarmSearch) -> Changes:
-    """One event can belong to several operations. A job's own change is one only if it is named."""
+def _moment_before_operation(end: Case, position: int, operations: Sequence[Operation]) -> Moment:
+    """Return the moment before the event at `position`, and before the `operations` that it belongs to."""
     if position > end.state.position:
         raise NotFound(
             f"position {position} is after the end of the period, at position {end.state.position}"
         )
     event = Moment(position, end.cluster.event(position).at)
-    operations = _read_operations(end, event.now, search)
     asked = [each for each in operations if _has_change_at(each, position)]
     first = min([event, *(Moment(each.changes[0].position, each.changes[0].at) for each in asked)])
-    period = period_until(end, since or Moment(first.position - 1, first.now))
-    victims = _all_victims(period, operations, search)
+    return Moment(first.position - 1, first.now)
+
+
+def _one_operation(found: _Found, position: int, search: HarmSearch) -> Changes:
+    """One event can belong to several operations. A job's own change is one only if it is named."""
+    period, operations, victims = found
     accounts = [
         each
         for each in _accounts_of(operations, victims)
@@ -158,12 +233,6 @@ def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operatio
     except BudgetExhausted:
         search.note_late("the changes")
         return []
-
-
-def _all_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> list[Victim]:
-    victims = list(_find_victims(period, operations, search))
-    search.was_cut_short = any(search.unexamined()) and search.is_late()
-    return victims
 
 
 def _find_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> Iterator[Victim]:
@@ -271,6 +340,11 @@ def _render_account(account: _Account, search: HarmSearch, *, in_full: bool = Fa
     order = list(JobHarm)
     victims = sorted(account.victims.values(), key=lambda each: (order.index(each.harm), each.job.key))
     is_tested = account.is_tested(search)
+    hurt = []
+    for done, victim in enumerate(victims):
+        if in_full:
+            search.on_progress("remedies", done, len(victims))
+        hurt.append(_render_victim(victim, search, with_remedy=in_full))
     return ListedOperation(
         position=shown.position,
         since=rfc3339_micro(operation.changes[0].at),
@@ -278,7 +352,7 @@ def _render_account(account: _Account, search: HarmSearch, *, in_full: bool = Fa
         writer=shown.writer,
         summary=shown.summary,
         taken_back=None if operation.taken_back is None else rfc3339_micro(operation.taken_back),
-        hurt=tuple(_render_victim(each, search, with_remedy=in_full) for each in victims),
+        hurt=tuple(hurt),
         changes=tuple(replace(each, tested=is_tested) for each in shown.changes) if in_full else (),
         tested=is_tested,
     )

@@ -10,7 +10,7 @@ from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals import search_budget
 from ganger.why.operations import stuck_jobs
-from ganger.why.operations.listing import list_changes
+from ganger.why.operations.listing import ChangesSearch, list_changes
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import owned
 from support.paths import DATA
@@ -102,6 +102,22 @@ def test_deadline_is_never_taken_for_no_harm(record):
     answer = list_changes(record.cluster, deadline=0)
     assert answer.unexamined[0].startswith("The deadline has left out the changes, the present jobs")
     assert answer.unexplained == ()
+
+
+@pytest.mark.parametrize("is_about_one", [False, True], ids=["a period", "one operation"])
+def test_answer_so_far_has_the_victims_found_and_calls_nothing_harmless(record, is_about_one):
+    asked = {"position": record.loss if is_about_one else None, "with_harmless": True}
+    search = ChangesSearch(record.cluster, **asked)
+    partial = [search.answer_so_far()]
+    whole = search.run(lambda: False, lambda *_: partial.append(search.answer_so_far()))
+
+    assert whole == list_changes(record.cluster, **asked)
+    assert partial[0].operations == ()
+    assert victims(partial[-1].operations) == victims(whole.operations)
+    for answer in partial:
+        assert answer.is_cut_short
+        assert answer.unexamined[0].startswith("The search has not finished")
+        assert not any(each.tested for each in answer.operations if not each.hurt)
 
 
 def test_failed_search_costs_one_job_and_is_named(record, monkeypatch):
