@@ -157,6 +157,13 @@ def _complete_from_cut(followed: FollowedPods, cluster: Cluster, carried: Sequen
             followed.follower.read_containers(pod.key, troubles[pod.key].manifest["status"])
 
 
+def awaits_node_events(life: PodLife, at: int) -> bool:
+    """Whether a version of the Pod's node from the time `at` on can still explain the Pod's end."""
+    if life.was_silent and life.signs and (life.ended is None or life.ended >= at):
+        return True
+    return life.eviction_seen is not None and life.eviction_seen + LOG_DELAY_US >= at
+
+
 def _node_events(log: EventLog, lives: Iterable[PodLife], until: int) -> Iterator[StoredEvent]:
     """Yield the versions of each Pod's node at its eviction or loss, and the later ones that matter."""
     position_at = cache(log.position_at)

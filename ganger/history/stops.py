@@ -36,7 +36,12 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.domain.workloads.stops.signs import POD_COLLECTOR, SubjectSign, signs_in, signs_in_object
-from ganger.history.followed_pods import UNREAD_TYPES, decode_in_order, follow_pods_and_their_nodes
+from ganger.history.followed_pods import (
+    UNREAD_TYPES,
+    awaits_node_events,
+    decode_in_order,
+    follow_pods_and_their_nodes,
+)
 from ganger.history.gaps import gaps_between, has_lost_pods
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods_named_after
 from ganger.history.lives import descendant_group_events, log_subject_of_job
@@ -66,6 +71,32 @@ class _LoggedObject(NamedTuple):
     @property
     def is_pod(self) -> bool:
         return self.subject.startswith(f"{POD.name}/")
+
+
+class SettledStops(NamedTuple):
+    """The stops of a job at `position`, with all that they depend on.
+
+    They stay the same until the job has other `subjects` than these, one of `read_subjects` has a further
+    event, or a gap of the record changes whether the log `is_complete` since the job was `created`.
+    """
+
+    stops: tuple[Stop, ...]
+    position: int
+    subjects: frozenset[str]
+    read_subjects: frozenset[str]
+    created: int
+    is_complete: bool
+
+
+def read_settled_stops(
+    cluster: Cluster, state: State, job: Ref, known: SettledStops | None
+) -> SettledStops | JobStops:
+    """Return `known` if it holds for `state`, and else read the stops. JobStops may change in any way."""
+    reader = _StopReader(cluster, state, view_of_run(cluster, state, job))
+    if known is not None and reader.confirms(known):
+        return known
+    stops = reader.read()
+    return reader.as_settled(stops) or stops
 
 
 def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
@@ -141,6 +172,41 @@ class _StopReader:
         self._is_dump = is_dump(cluster, state)
         self._stored: dict[int, StoredEvent] = {}
         self._calm_pods = {pod.subject: pod for pod in job.pods if self._is_calm(pod)}
+        self._read_subjects: set[str] = set()
+        self._settled_creation: int | None = None
+        """The job's creation, if the stops that were read depend on no other job, and on no later node."""
+
+    def as_settled(self, read: JobStops) -> SettledStops | None:
+        if self._settled_creation is None:
+            return None
+        return SettledStops(
+            read.stops,
+            self._state.position,
+            self._present_subjects(),
+            frozenset(self._read_subjects),
+            self._settled_creation,
+            read.is_complete,
+        )
+
+    def confirms(self, known: SettledStops) -> bool:
+        position = self._state.position
+        if known.position > position or known.subjects != self._present_subjects():
+            return False
+        log = self._cluster.log
+        if any(
+            log.events_with_their_subject(sorted(known.read_subjects), after=known.position, until=position)
+        ):
+            return False
+        return self._is_complete(known.created) == known.is_complete
+
+    def _present_subjects(self) -> frozenset[str]:
+        return frozenset(
+            (*self._object_subjects(), *(pod.subject for pod in self._job.pods), *self._named_pods)
+        )
+
+    @cached_property
+    def _named_pods(self) -> list[str]:
+        return pods_named_after(self._cluster, self._job.ref) if self._job.parts else []
 
     def read(self) -> JobStops:
         self._read_events_with_possible_signs()
@@ -161,7 +227,7 @@ class _StopReader:
             self._read_events(pod.subject for pod in self._job.pods if pod.subject not in calm)
             self._read_events(self._pods_with_signs_in_events())
         elif self._job.parts:
-            pods = {*pods_named_after(self._cluster, self._job.ref), *(pod.subject for pod in self._job.pods)}
+            pods = {*self._named_pods, *(pod.subject for pod in self._job.pods)}
             self._read_events(pods - calm.keys())
             # Only an earlier Pod with the name of a calm Pod can have signs.
             self._read_events(calm, until=max((pod.manifest for pod in calm.values()), default=0))
@@ -212,7 +278,9 @@ class _StopReader:
 
     def _read_events(self, subjects: Iterable[str], until: int | None = None) -> None:
         until = self._state.position if until is None else until
-        for _, stored in self._cluster.log.events_with_their_subject(sorted(subjects), until=until):
+        names = sorted(subjects)
+        self._read_subjects.update(names)
+        for _, stored in self._cluster.log.events_with_their_subject(names, until=until):
             if stored.type not in UNREAD_TYPES:
                 self._stored[stored.position] = stored
 
@@ -247,6 +315,7 @@ class _StopReader:
         created = min(
             (objects[uid].created for uid in own if uid in objects), default=self._known_creation_time()
         )
+        self._settled_creation = created
         lives, job_signs = self._collect_signs(events, objects, own, created)
         of_parts = self._events_of_parts(events, lives, own)
         job = LoggedJob(self._subject, of_parts, self._state.observed, DeclaredKinds(self._cluster).reader_at)
@@ -313,11 +382,15 @@ class _StopReader:
         lives = [life for life in followed.lives if life.uid in own]
         if of_pods and not self._is_complete(created):
             lives += lives_of_unseen_pods(of_pods, self._own_names, created)
+            self._settled_creation = None
+        if any(awaits_node_events(life, self._state.at) for life in followed.lives):
+            self._settled_creation = None
         if self._job.ref.kind == POD.name and any(pod.disruption for pod in self._job.pods):
             lives = [_ended_by_signs(life) for life in lives]
         return lives, job_signs
 
     def _find_preemptor(self, sign: StopSign) -> str | None:
+        self._settled_creation = None
         return find_preemptor(self._cluster, self._state, sign.preemptor, sign.position)
 
 

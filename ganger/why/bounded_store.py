@@ -2,17 +2,19 @@
 
 import threading
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
 Value = TypeVar("Value")
 
 
 class BoundedStore(Generic[Value]):
-    """A thread-safe cache of limited size, which drops the entry that was written longest ago."""
+    """A thread-safe cache of limited total size. It drops the entry that was written longest ago."""
 
-    def __init__(self, most: int) -> None:
+    def __init__(self, most: int, size_of: Callable[[Value], int] = lambda _: 1) -> None:
         self._most = most
+        self._size_of = size_of
+        self._size = 0
         self._oldest_first: OrderedDict[Hashable, Value] = OrderedDict()
         self._lock = threading.Lock()
 
@@ -22,7 +24,10 @@ class BoundedStore(Generic[Value]):
 
     def put(self, key: Hashable, value: Value) -> None:
         with self._lock:
+            if key in self._oldest_first:
+                self._size -= self._size_of(self._oldest_first.pop(key))
             self._oldest_first[key] = value
-            self._oldest_first.move_to_end(key)
-            if len(self._oldest_first) > self._most:
-                self._oldest_first.popitem(last=False)
+            self._size += self._size_of(value)
+            while self._size > self._most:
+                _, oldest = self._oldest_first.popitem(last=False)
+                self._size -= self._size_of(oldest)

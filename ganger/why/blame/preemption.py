@@ -3,7 +3,7 @@
 A change that has made the preempting Pod itself needs no trial. The trial is imported only for a suspect.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -36,7 +36,20 @@ def blame_for_last_preemption(case: Case, stop: Stop, budget: SearchBudget) -> B
     return Blame() if is_new_preemptor else blame
 
 
-def blame_for_preemption(case: Case, stop: Stop, made: Sequence[Change], budget: SearchBudget) -> Blame:
+def repeat_preemption(case: Case, stop: Stop, budget: SearchBudget) -> Blame:
+    """Return the changes without which the job would have been spared. Raises BudgetExhausted."""
+    from ganger.why.blame.preemption_trial import search_before
+
+    return search_before(case, stop, _start_before(stop), partial(_is_suspect, stop), budget)
+
+
+def blame_for_preemption(
+    case: Case,
+    stop: Stop,
+    made: Sequence[Change],
+    budget: SearchBudget,
+    repeat: Callable[[Case, Stop, SearchBudget], Blame] = repeat_preemption,
+) -> Blame:
     """Return the changes behind a preemption of the job. Raises BudgetExhausted.
 
     `made` has at least the changes since the job's start. If none of them is a suspect, no trial is run.
@@ -47,9 +60,7 @@ def blame_for_preemption(case: Case, stop: Stop, made: Sequence[Change], budget:
     if makers := [change for change in in_effect if _made_preempting_pod(case, change, stop)]:
         blame = Blame((min(makers, key=lambda change: abs(change.at - stop.at)),))
     elif any(_is_suspect(stop, change) for change in in_effect):
-        from ganger.why.blame.preemption_trial import search_before
-
-        blame = search_before(case, stop, _start_before(stop), partial(_is_suspect, stop), budget)
+        blame = repeat(case, stop, budget)
     else:
         return Blame()
     if not blame.changes:

@@ -16,7 +16,8 @@ from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
-from ganger.report.projection import ProjectionStopped, build_projection
+from ganger.report.projection import ProjectionStopped, build_projection, estimate_projection_cost
+from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.concluding import main_detail_of
 from ganger.why.answer.shown_changes import render_changes, render_operation
@@ -27,6 +28,7 @@ from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.operations.deleted_jobs import deleted_jobs
 from ganger.why.operations.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 from ganger.why.operations.next_runs import NextRuns, blocked_cron_runs, blocked_next_runs
+from ganger.why.operations.past_harm import PastHarm
 from ganger.why.operations.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.why.operations.stopped_jobs import stopped_jobs
 from ganger.why.operations.stuck_jobs import StuckJobs
@@ -36,6 +38,8 @@ from ganger.why.operations.waiting_jobs import delayed_jobs
 from ganger.worker.cluster import Cluster
 
 _NOT_FINISHED: Final = "The search has not finished, so more jobs may be hurt."
+_QUICK_PROJECTION_EVENTS: Final = 20_000
+"""Folding so many events into rows takes about two seconds."""
 
 
 @dataclass
@@ -75,15 +79,18 @@ def list_changes(
     sees: Callable[[str], bool] = always_visible,
     unwanted: Callable[[], bool] = lambda: False,
     on_progress: OnProgress = lambda what, done, total: None,
+    past: PastHarm | None = None,
 ) -> Changes:
     """Return the operations between two moments that have hurt a job; by default, those of the last day.
 
     With a `position`, return the operation that has a change there, with its objects and remedies. Its
-    period begins with it. `deadline` is in seconds.
+    period begins with it. `deadline` is in seconds. `past` has the results of earlier searches.
     Raises BadRequest for a source without a history, and NotFound for a position of no operation.
     """
     ends = math.inf if deadline is None else time.monotonic() + deadline
-    search = ChangesSearch(cluster, since, until, position=position, with_harmless=with_harmless, sees=sees)
+    search = ChangesSearch(
+        cluster, since, until, position=position, with_harmless=with_harmless, sees=sees, past=past
+    )
     return search.run(lambda: unwanted() or time.monotonic() >= ends, on_progress)
 
 
@@ -110,11 +117,13 @@ class ChangesSearch:
         position: int | None = None,
         with_harmless: bool = False,
         sees: Callable[[str], bool] = always_visible,
+        past: PastHarm | None = None,
     ) -> None:
         self._since = since
         self._position = position
         self._with_harmless = with_harmless
         self._sees = sees
+        self._past = past
         with skipping_damage():
             self._end = case_at_end(cluster, since, until)
             self._found = _Found(self._period_of([]), [], [])
@@ -126,7 +135,7 @@ class ChangesSearch:
 
     def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Changes:
         """Search until `is_late` returns True. `on_progress` is never called while a lock is held."""
-        search = HarmSearch(self._sees, is_late, on_progress)
+        search = HarmSearch(self._sees, is_late, on_progress, self._past)
         with skipping_damage():
             operations = _read_operations(self._end, self._oldest_change_time(), search)
             found = self._found = _Found(self._period_of(operations), operations, [])
@@ -181,7 +190,7 @@ def _all_operations(found: _Found, search: HarmSearch, *, with_harmless: bool) -
 
 def _unexplained(victims: Sequence[Victim]) -> Iterator[Victim]:
     stuck = {each.job for each in victims if each.harm is JobHarm.CANNOT_START}
-    for victim in victims:
+    for victim in _stuck_jobs_first(victims):
         wanted = JobHarm.CANNOT_START if victim.job in stuck else JobHarm.NEXT_RUN
         if victim.harm is wanted and not victim.operations:
             yield victim
@@ -236,25 +245,41 @@ def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operatio
 
 
 def _find_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> Iterator[Victim]:
-    """Yield the present harm first, so that a deadline takes what matters least."""
-    stuck = StuckJobs(period, operations, search)
-    yield from stuck.at_end()
+    """Yield first what is quick and matters most, so that a deadline takes what matters least.
+
+    Stops need the rows of the week's jobs. If these take long to read, the jobs that are stuck now go first.
+    """
     end = period.end
-    try:
-        since = min(period.since.now, end.now - WEEK_US)
-        projection = build_projection(end.cluster, since, end.now, search.is_late)
-    except ProjectionStopped:
-        search.note_late("the stops, the next runs and the earlier waits")
-        return
-    rows = [row for row in projection.jobs if search.sees(row.ref.subject)]
-    yield from stopped_jobs(period, rows, operations, search)
-    yield from deleted_jobs(period, rows, operations, search)
     budget, on_progress = search.new_budget(), partial(search.on_progress, "next runs")
     yield from _next_runs(period, blocked_cron_runs(end, budget, search.sees, on_progress), search)
+    stuck = StuckJobs(period, operations, search)
+    since = min(period.since.now, end.now - WEEK_US)
+    are_rows_quick = estimate_projection_cost(end.cluster, since) <= _QUICK_PROJECTION_EVENTS
+    if not are_rows_quick:
+        yield from stuck.at_end()
+    rows = _read_rows(end, since, search)
+    past = search.past.results_for(end.cluster.log)
+    if rows is not None:
+        yield from stopped_jobs(period, rows, operations, search, past)
+        yield from deleted_jobs(period, rows, operations, search)
+    if are_rows_quick:
+        yield from stuck.at_end()
+    if rows is None:
+        search.note_late("the stops, the next runs and the earlier waits")
+        return
     yield from _next_runs(period, blocked_next_runs(end, rows, budget, search.sees, on_progress), search)
-    yield from stuck.earlier(rows)
+    yield from stuck.earlier(rows, past)
     if any(each.taken_back is None for each in operations):
         yield from delayed_jobs(period, stuck.waiting, search)
+
+
+def _read_rows(end: Case, since: int, search: HarmSearch) -> list[JobRow] | None:
+    """Return the reader's jobs since a time; None if the deadline comes first."""
+    try:
+        projection = build_projection(end.cluster, since, end.now, search.is_late)
+    except ProjectionStopped:
+        return None
+    return [row for row in projection.jobs if search.sees(row.ref.subject)]
 
 
 def _next_runs(period: Period, runs: NextRuns, search: HarmSearch) -> Iterator[Victim]:
@@ -265,6 +290,11 @@ def _next_runs(period: Period, runs: NextRuns, search: HarmSearch) -> Iterator[V
         yield Victim(
             run.job, harm, period.until, run.cause.summary, run.blame.operations, run.first_remedy, detail
         )
+
+
+def _stuck_jobs_first(victims: Iterable[Victim]) -> list[Victim]:
+    """Order victims for an answer, which must not depend on the order of the search."""
+    return sorted(victims, key=lambda each: each.harm is not JobHarm.CANNOT_START)
 
 
 def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> list[_Account]:
@@ -282,7 +312,7 @@ def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> 
 
     for operation in operations:
         account_of(operation)
-    for victim in victims:
+    for victim in _stuck_jobs_first(victims):
         blamed = [account_of(operation) for operation in victim.operations]
         for account in blamed:
             if not _is_dip(account.operation, [each.operation for each in blamed]):

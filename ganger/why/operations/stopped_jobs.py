@@ -5,19 +5,22 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from ganger.domain.describing.stop_words import describe_stop
-from ganger.domain.findings.changes import Change, Operation
-from ganger.domain.findings.stops import OWN_FAILURES, PREEMPTIONS, Stop, StopCause, StopDetail
+from ganger.domain.findings.changes import Blame, Change, Operation
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.stops import OWN_FAILURES, PREEMPTIONS, JobStops, Stop, StopCause, StopDetail
 from ganger.domain.kube import kinds
-from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.kube.times import EARLIEST, LATEST, SECOND
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.history.stops import stops_of_job
+from ganger.history.stops import SettledStops, read_settled_stops, stops_of_job
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
 from ganger.report.tracked_pods import SERVICE_PREFIXES
-from ganger.why.blame.preemption import blame_for_preemption
+from ganger.why.blame.preemption import blame_for_preemption, repeat_preemption
 from ganger.why.blame.stopping_changes import explains_stop, names_no_reason
 from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.operations.items import JobHarm
+from ganger.why.operations.past_harm import PastResults
 from ganger.why.operations.period import Period
 from ganger.why.operations.victims import HarmSearch, Victim
 
@@ -26,10 +29,14 @@ _PROMPT_DRAIN_US: Final = 60 * SECOND
 
 
 def stopped_jobs(
-    period: Period, rows: Sequence[JobRow], operations: Sequence[Operation], search: HarmSearch
+    period: Period,
+    rows: Sequence[JobRow],
+    operations: Sequence[Operation],
+    search: HarmSearch,
+    past: PastResults,
 ) -> Iterator[Victim]:
     """Yield a victim for each stop in the period that one of `operations` has caused."""
-    suspects = _Suspects(operations)
+    suspects = _Suspects(operations, past)
     runs_by_job = defaultdict(list)
     for row in rows:
         runs_by_job[row.ref].append(row)
@@ -37,7 +44,7 @@ def stopped_jobs(
     for row in search.until_deadline("stopped jobs", stopped):
         victims: list[Victim] = []
         with search.examining(row.ref):
-            stops = _stops_of_run(period.end, row, runs_by_job[row.ref])
+            stops = _stops_of_run(period.end, row, runs_by_job[row.ref], past)
             victims.extend(_victims_among(stops, row, period, suspects, search))
         yield from victims
 
@@ -76,18 +83,32 @@ def _only_moved_service(stop: Stop, row: JobRow) -> bool:
     )
 
 
-def _stops_of_run(end: Case, run: JobRow, namesakes: Iterable[JobRow]) -> Sequence[Stop]:
+def _stops_of_run(end: Case, run: JobRow, namesakes: Iterable[JobRow], past: PastResults) -> Sequence[Stop]:
     """Return the stops that `why` gave before the next job of the same name was created."""
-    state = end.state
     if later := [each.created for each in namesakes if run.created < each.created <= end.now]:
-        state = end.cluster.state_at(end.cluster.log.position_at(min(later) - 1))
-    return stops_of_job(end.cluster, state, run.ref).stops
+        return _stops_before(min(later), end, run.ref, past)
+    question = run.ref, end.state.observed
+    known = past.recall(SettledStops, question, EARLIEST)  # it is checked against the gaps anyway
+    found = read_settled_stops(end.cluster, end.state, run.ref, known)
+    if isinstance(found, SettledStops) and found is not known:
+        past.keep(found, question, EARLIEST)
+    return found.stops
+
+
+def _stops_before(time: int, end: Case, job: Ref, past: PastResults) -> Sequence[Stop]:
+    position = end.cluster.log.position_at(time - 1)
+    found = past.recall(JobStops, (job, position), time)
+    if found is None:
+        found = stops_of_job(end.cluster, end.cluster.state_at(position), job)
+        past.keep(found, (job, position), time)
+    return found.stops
 
 
 class _Suspects:
     """The changes of some operations, by their node. Those of other objects have the node ""."""
 
-    def __init__(self, operations: Sequence[Operation]) -> None:
+    def __init__(self, operations: Sequence[Operation], past: PastResults) -> None:
+        self._past = past
         self._changes = [change for operation in operations for change in operation.changes]
         self._by_node: defaultdict[str, list[tuple[Change, Operation]]] = defaultdict(list)
         for operation in operations:
@@ -108,10 +129,20 @@ class _Suspects:
         return (min(fitting, key=lambda each: each[0])[1],) if fitting else ()
 
     def causes_of_preemption(self, stop: Stop, case: Case, search: HarmSearch) -> tuple[Operation, ...]:
-        blame = blame_for_preemption(case, stop, self._changes, search.new_budget())
+        blame = blame_for_preemption(case, stop, self._changes, search.new_budget(), self._repeat_once)
         if blame.limits:
             search.unrepeated_preemptions[case.ref.key] = None
         return blame.operations
+
+    def _repeat_once(self, case: Case, stop: Stop, budget: SearchBudget) -> Blame:
+        """The trials of a preemption read only the events before it."""
+        question = case.ref, stop
+        until = stop.at + LOG_DELAY_US
+        blame = self._past.recall(Blame, question, until)
+        if blame is None:
+            blame = repeat_preemption(case, stop, budget)
+            self._past.keep(blame, question, until)
+        return blame
 
 
 def _may_reach(change: Change, row: JobRow) -> bool:

@@ -7,13 +7,13 @@ these moments where they can, since each needs a copy.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from ganger.domain.findings.changes import Action, Blame, Change, Operation
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state.state import State
@@ -27,13 +27,14 @@ from ganger.why.answer.concluding import main_detail_of, shown_findings_and_pros
 from ganger.why.blame.refusers import refusers_of
 from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.blame.untested import unrecorded_kinds
-from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.retries import case_at_next_try, deactivation_time, was_rejected_by_check
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.operations.items import JobHarm
+from ganger.why.operations.past_harm import PastResults
 from ganger.why.operations.period import Period
 from ganger.why.operations.victims import HarmSearch, Victim
 from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
@@ -66,6 +67,40 @@ class WaitingJob(NamedTuple):
     findings: Sequence[Finding]
 
 
+class _Verdict(NamedTuple):
+    """What the checks say of a job that has not started. Only a stuck job has a `cause`."""
+
+    job: Ref
+    lacks_room: bool
+    """Whether it waits for nodes or quota that other jobs will free."""
+    is_undecided: bool
+    cause: Phrase | None = None
+    detail: Phrase = ()
+    needs_repair: bool = False
+
+
+class _Examined(NamedTuple):
+    verdict: _Verdict
+    case: Case
+    findings: Sequence[Finding]
+
+
+class _Verdicts(NamedTuple):
+    """The verdicts of all tests at one moment."""
+
+    verdicts: list[_Verdict]
+
+
+class _Blamed(NamedTuple):
+    """The result of a stuck job's blame. `is_refused` means that a webhook or policy has refused the job."""
+
+    victim: Victim | None
+    is_refused: bool = False
+
+
+_Result = TypeVar("_Result", _Verdicts, _Blamed)
+
+
 class StuckJobs:
     """Finds the stuck jobs of a period. `at_end` comes first, since it spares `earlier` most searches."""
 
@@ -90,11 +125,24 @@ class StuckJobs:
         for job in self._search.until_deadline("present jobs", jobs):
             victim = None
             with self._search.examining(job):
-                victim = self._new_victim(many, job, JobHarm.CANNOT_START)
+                victim = self._victim_at_end(many, job)
             if victim is not None:
                 yield victim._replace(first_remedy=partial(first_remedy_of, end, job))
 
-    def earlier(self, rows: Iterable[JobRow]) -> Iterator[Victim]:
+    def _victim_at_end(self, many: ManyJobs, job: Ref) -> Victim | None:
+        examined = _examine(many, job)
+        if examined is None:
+            return None
+        verdict = examined.verdict
+        if verdict.lacks_room:
+            self.waiting.append(WaitingJob(job, examined.case.state, examined.findings))
+        if verdict.is_undecided:
+            self._search.undecided.append(job)
+        if not self._is_new(verdict, self._period.end.now):
+            return None
+        return self._add(_blame(examined, JobHarm.CANNOT_START, self._search))
+
+    def earlier(self, rows: Iterable[JobRow], past: PastResults) -> Iterator[Victim]:
         period = self._period
         first = max(period.since.now, period.end.cluster.log.head_before_start().at)
         tests = [
@@ -104,19 +152,14 @@ class StuckJobs:
             for test in self._tests_during(row, begin, end)
             if end < period.end.now or not self._is_explained_from(row.ref, test.latest)
         ]
-        cluster = period.end.cluster
-        state: State | None = None
+        still_waiting = {each.job for each in self.waiting}
+        states = _PastStates(period.end)
         for now, due in self._search.until_deadline("moments at which jobs waited", _by_shared_time(tests)):
-            position = min(cluster.log.position_at(now), period.until.position)
-            state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
-            many = ManyJobs(cluster, state, now)
-            for job in dict.fromkeys(test.job for test in due if _is_needed(test, many.case_of(test.job))):
-                victim = None
-                with self._search.examining(job):
-                    victim = self._new_victim(
-                        many, top_owner_of(cluster, state, job), JobHarm.COULD_NOT_START
-                    )
-                if victim is not None:
+            moment = _PastMoment(states, now, due, self._search, past)
+            for verdict in moment.verdicts():
+                if verdict.lacks_room and verdict.job not in still_waiting:
+                    self._search.ended_waits[verdict.job.key] = None
+                if self._is_new(verdict, now) and (victim := self._add(moment.blame(verdict.job))):
                     yield victim
 
     def _tests_during(self, row: JobRow, begin: int, end: int) -> Iterator[_Test]:
@@ -133,57 +176,19 @@ class StuckJobs:
         ends = [each.changes[-1].at for victim in self._found[job] for each in victim.operations]
         return bool(ends) and max(ends) <= time
 
-    def _new_victim(self, many: ManyJobs, job: Ref, harm: JobHarm) -> Victim | None:
-        """Return the job if it is stuck, unless an earlier search has found the same cause and operations."""
-        case = many.case_of(job)
-        if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
-            return None
-        case, findings = many.run_checks(case)
-        tried = case_at_next_try(case)
-        if tried is not case:
-            findings = findings_of(tried)
-        shown, prospect = shown_findings_and_prospect(tried, findings)
-        waits = prospect is not None and prospect.outlook is Outlook.WAITING
-        if waits and any(each.needs_change for each in findings):
-            self._note_wait(WaitingJob(job, case.state, findings), is_at_end=harm is JobHarm.CANNOT_START)
-        if prospect is not None and prospect.outlook is Outlook.UNKNOWN and harm is JobHarm.CANNOT_START:
-            self._search.undecided.append(job)
-        is_rejected = was_rejected_by_check(case)
-        if prospect is None or not (is_rejected or prospect.outlook is Outlook.STUCK):
-            return None
-        cause = shown[0].summary
-        if any(each.cause == cause and self._holds_at(each, case.now) for each in self._found[job]):
-            return None
-        needs_repair = is_rejected or prospect.needs_repair
-        blame = _blame_once_for_equal_jobs(case, self._search) if needs_repair else Blame()
-        if CUT_SHORT in blame.limits:
-            self._search.note_doubts(job, [CUT_SHORT])
-            return None
-        if not blame.changes and deactivation_time(case) is not None:
-            return None
-        at = Moment(case.state.position, case.now)
-        victim = Victim(job, harm, at, cause, blame.operations, detail=main_detail_of(shown[0]))
-        if not (blame.changes and blame.is_tested):
-            victim = self._without_trial(victim, blame, case, findings)
-        self._found[job].append(victim)
-        return victim
+    def _is_new(self, verdict: _Verdict, now: int) -> bool:
+        """Whether a job is stuck, and no earlier search has found the same cause and operations."""
+        known = (each for each in self._found[verdict.job] if each.cause == verdict.cause)
+        return verdict.cause is not None and not any(self._holds_at(each, now) for each in known)
 
-    def _note_wait(self, wait: WaitingJob, *, is_at_end: bool) -> None:
-        if is_at_end:
-            self.waiting.append(wait)
-        elif all(each.job != wait.job for each in self.waiting):
-            self._search.ended_waits[wait.job.key] = None
-
-    def _without_trial(self, victim: Victim, blame: Blame, case: Case, findings: Sequence[Finding]) -> Victim:
-        """Add what is known of a job that no trial explains."""
-        if blame.changes and blame.is_harm:
-            return victim._replace(untested=blame)
-        if refusers_of(case, findings):
-            self._search.refusing_namespaces.add(victim.job.namespace)
-        suspects = blame if blame.changes else None
-        return victim._replace(
-            operations=(), untested=suspects, unrecorded_kinds=unrecorded_kinds(case, findings)
-        )
+    def _add(self, blamed: _Blamed | None) -> Victim | None:
+        if blamed is None or blamed.victim is None:
+            return None
+        job = blamed.victim.job
+        if blamed.is_refused:
+            self._search.refusing_namespaces.add(job.namespace)
+        self._found[job].append(blamed.victim)
+        return blamed.victim
 
     def _holds_at(self, victim: Victim, time: int) -> bool:
         """Whether the victim's operations are in effect at `time`. That none was found holds for a day."""
@@ -191,6 +196,133 @@ class StuckJobs:
             return abs(time - victim.at.now) <= DAY
         firsts = (each.changes[0] for each in victim.operations)
         return all(each.at <= time < (self._taken_back.get(each.identity) or LATEST) for each in firsts)
+
+
+class _PastStates:
+    """Folds one State forward, so only the last result is valid, and the times must ascend."""
+
+    def __init__(self, end: Case) -> None:
+        self.end = end
+        self._state: State | None = None
+
+    def case_at(self, now: int) -> Case:
+        cluster = self.end.cluster
+        position = min(cluster.log.position_at(now), self.end.state.position)
+        if self._state is None:
+            self._state = cluster.state_at(position)
+        else:
+            self._state = cluster.advance_state(self._state, position)
+        return Case(cluster, self._state, now, NO_JOB)
+
+
+class _PastMoment:
+    """The tests at one time. The State of that time is only read for a result that is not remembered.
+
+    Equal jobs share their findings, so a result belongs to the whole list of tests.
+    """
+
+    def __init__(
+        self, states: _PastStates, now: int, tests: Sequence[_Test], search: HarmSearch, past: PastResults
+    ) -> None:
+        self._states = states
+        self._now = now
+        self._tests = tests
+        self._search = search
+        self._past = past
+        self._question: list[object] = [now]
+        for test in tests:
+            self._question += (test.job, [(change.identity, change.action) for change in test.changes])
+        self._is_final = now < states.end.state.at
+        """False if the log can still get events of this time, or if a check has failed."""
+
+    def verdicts(self) -> list[_Verdict]:
+        known = self._recall(_Verdicts, self._question)
+        if known is None:
+            known = _Verdicts([each.verdict for each in self._examined.values()])
+            self._keep(known, self._question)
+        return known.verdicts
+
+    def blame(self, job: Ref) -> _Blamed | None:
+        """Return None after an error, or after the deadline."""
+        question = job, self._question
+        blamed = self._recall(_Blamed, question)
+        if blamed is None and job in self._examined:
+            with self._search.examining(job):
+                blamed = _blame(self._examined[job], JobHarm.COULD_NOT_START, self._search)
+            if blamed is not None:
+                self._keep(blamed, question)
+        return blamed
+
+    @cached_property
+    def _examined(self) -> dict[Ref, _Examined]:
+        then = self._states.case_at(self._now)
+        many = ManyJobs(then.cluster, then.state, then.now)
+        needed = dict.fromkeys(test.job for test in self._tests if _is_needed(test, many.case_of(test.job)))
+        found = {}
+        finished = 0
+        for job in needed:
+            with self._search.examining(job):
+                if examined := _examine(many, top_owner_of(then.cluster, then.state, job)):
+                    found[examined.verdict.job] = examined
+                finished += 1
+        if finished < len(needed):
+            self._is_final = False
+        return found
+
+    def _recall(self, kind: type[_Result], question: object) -> _Result | None:
+        return self._past.recall(kind, question, self._now) if self._is_final else None
+
+    def _keep(self, result: _Result, question: object) -> None:
+        if self._is_final:
+            self._past.keep(result, question, self._now)
+
+
+def _examine(many: ManyJobs, job: Ref) -> _Examined | None:
+    """Run the checks on a job; return None if it has started, or is no job of its own."""
+    case = many.case_of(job)
+    if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
+        return None
+    case, findings = many.run_checks(case)
+    tried = case_at_next_try(case)
+    if tried is not case:
+        findings = findings_of(tried)
+    shown, prospect = shown_findings_and_prospect(tried, findings)
+    if prospect is None:
+        return None
+    lacks_room = prospect.outlook is Outlook.WAITING and any(each.needs_change for each in findings)
+    verdict = _Verdict(job, lacks_room, is_undecided=prospect.outlook is Outlook.UNKNOWN)
+    is_rejected = was_rejected_by_check(case)
+    if is_rejected or prospect.outlook is Outlook.STUCK:
+        verdict = verdict._replace(
+            cause=shown[0].summary,
+            detail=main_detail_of(shown[0]),
+            needs_repair=is_rejected or prospect.needs_repair,
+        )
+    return _Examined(verdict, case, findings)
+
+
+def _blame(stuck: _Examined, harm: JobHarm, search: HarmSearch) -> _Blamed | None:
+    """Search the changes that stop a job; return None if that search was cut short."""
+    verdict, case, findings = stuck
+    assert verdict.cause is not None
+    blame = _blame_once_for_equal_jobs(case, search) if verdict.needs_repair else Blame()
+    if CUT_SHORT in blame.limits:
+        search.note_doubts(verdict.job, [CUT_SHORT])
+        return None
+    if not blame.changes and deactivation_time(case) is not None:
+        return _Blamed(None)
+    at = Moment(case.state.position, case.now)
+    victim = Victim(verdict.job, harm, at, verdict.cause, blame.operations, detail=verdict.detail)
+    if blame.changes and blame.is_tested:
+        return _Blamed(victim)
+    if blame.changes and blame.is_harm:
+        return _Blamed(victim._replace(untested=blame))
+    unexplained = victim._replace(
+        operations=(),
+        untested=blame if blame.changes else None,
+        unrecorded_kinds=unrecorded_kinds(case, findings),
+    )
+    return _Blamed(unexplained, is_refused=bool(refusers_of(case, findings)))
 
 
 def _only_went_with_its_nodes(case: Case) -> bool:

@@ -12,6 +12,7 @@ from ganger.domain.kube.wording import first_few
 from ganger.history.times.moments import Moment
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.operations.items import JobHarm
+from ganger.why.operations.past_harm import PastHarm
 from ganger.why.waiting.failed_checks import CheckGuard
 
 OnProgress: TypeAlias = Callable[[str, int, int], None]
@@ -43,11 +44,16 @@ class HarmSearch:
     """What the parts of one search share: the reader, the deadline, and the list of what is unexamined."""
 
     def __init__(
-        self, sees: Callable[[str], bool], is_late: Callable[[], bool], on_progress: OnProgress
+        self,
+        sees: Callable[[str], bool],
+        is_late: Callable[[], bool],
+        on_progress: OnProgress,
+        past: PastHarm | None = None,
     ) -> None:
         self.sees = sees
         self.is_late = is_late
         self.on_progress = on_progress
+        self.past = past or PastHarm(max_bytes=0)
         self.sentences: list[str] = []
         self.undecided: list[Ref] = []
         self.refusing_namespaces: set[str] = set()
