@@ -2,7 +2,7 @@
 
 Jobs are checked in a thread of their own, and only when a scrape asks. That thread gives way to the
 scheduler. A scrape waits a moment for it, and else gets the last cause of each job, and the number of jobs
-that have none yet.
+that have none yet. Last, the thread tests some of the next runs of CronJobs.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ import logging
 import time
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import accumulate
 from threading import Event, Thread
@@ -22,6 +22,8 @@ from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Met
 from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
+from ganger.api.monitoring.namespace_labels import IsNamed, namespace_label
+from ganger.api.monitoring.next_run_metrics import NextRunMetrics
 from ganger.api.thread_throttle import ThreadThrottle
 from ganger.domain.errors import GangerError
 from ganger.domain.gpus.cards import Gpus, to_card_count
@@ -34,6 +36,7 @@ from ganger.worker.cluster import Cluster
 if TYPE_CHECKING:
     from ganger.report.tracker import JobTracker
     from ganger.why.waiting.by_cause import JobsByCause, JobWithCause
+    from ganger.why.waiting.next_run_rounds import NextRunRounds
 
 # Metrics of the GPUs of a cluster and of the waits of its jobs, by the definitions of `ganger report`.
 #
@@ -41,9 +44,6 @@ if TYPE_CHECKING:
 # counted and forgotten. If the tracker cannot go on from its position, a new one begins at a later State.
 # That gives the same GPUs, and misses the waits which ended in between.
 
-
-IsNamed = Callable[[str, str], bool]
-"""Whether the reader may learn the name of a namespace, given after that of its cluster."""
 
 _JobKey = tuple[str, str, str, int]
 
@@ -53,6 +53,9 @@ _MAX_NEW_EVENTS: Final = 50_000
 
 _PREFIX: Final = "ganger_unstarted_"
 _LABELS: Final = ("cluster", "namespace", "stage", "code", "outlook")
+
+_NEXT_RUNS_CPU_S: Final = 1.0
+"""The time for the tests of next runs in one round. All clusters share it."""
 
 log = logging.getLogger("ganger.metrics")
 
@@ -170,7 +173,7 @@ class GpuMetrics(Collector):
                 for family, by_namespace in ((allocated, gpus.allocated), (waiting, gpus.waiting)):
                     shown: Counter[str] = Counter()
                     for namespace, count in by_namespace.items():
-                        shown[namespace if self._is_named(name, namespace) else ""] += count
+                        shown[namespace_label(self._is_named, name, namespace)] += count
                     for namespace, count in sorted(shown.items()):
                         family.add_metric([name, namespace], to_card_count(count))
         yield from (allocatable, allocated, waiting, waits)
@@ -178,10 +181,11 @@ class GpuMetrics(Collector):
 
 @dataclass
 class _FollowedCluster:
-    """A cluster, its unstarted jobs by cause, and when the last full check began (µs; 0: none yet)."""
+    """A cluster with its jobs. `checked_at` is when the last full check of `by_cause` began (µs; 0: none)."""
 
     cluster: Cluster
     by_cause: "JobsByCause"
+    next_runs: "NextRunRounds"
     checked_at: int = 0
 
 
@@ -216,8 +220,12 @@ class JobMetrics:
     def _wait_and_render(self, is_named: IsNamed) -> bytes:
         self._is_idle.wait(self.patience_s)
         followed = list(self._followed.values())
-        by_cause = generate_latest(_UnstartedJobsCollector(followed, is_named)) if followed else b""
-        return generate_latest(GpuMetrics(list(self._usages), is_named)) + by_cause
+        text = generate_latest(GpuMetrics(list(self._usages), is_named))
+        if followed:
+            next_runs = {each.cluster.log.stream: each.next_runs.known_runs() for each in followed}
+            text += generate_latest(_UnstartedJobsCollector(followed, is_named))
+            text += generate_latest(NextRunMetrics(next_runs, is_named))
+        return text
 
     def _update_all_clusters(self) -> None:
         began_s, began_cpu_s = time.monotonic(), time.thread_time()
@@ -225,6 +233,8 @@ class JobMetrics:
             for usage in list(self._usages):
                 self._update_job_causes(usage.cluster)
                 _update_gpu_usage_or_warn(usage)
+            for followed in self._followed.values():
+                _test_next_runs_or_warn(followed, _NEXT_RUNS_CPU_S / len(self._followed))
             if self._followed:
                 _collect_garbage()
         finally:
@@ -236,8 +246,9 @@ class JobMetrics:
         try:
             if name not in self._followed and cluster.is_observed:
                 from ganger.why.waiting.by_cause import JobsByCause  # slow to import
+                from ganger.why.waiting.next_run_rounds import NextRunRounds
 
-                self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster))
+                self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster), NextRunRounds(cluster))
             if followed := self._followed.get(name):
                 began = cluster.clock.now()
                 followed.by_cause.refresh_jobs(ThreadThrottle().sleep_if_others_busy)
@@ -253,10 +264,17 @@ def _update_gpu_usage_or_warn(usage: GpuUsage) -> None:
         log.warning("the GPUs of cluster %r were not counted: %s", usage.cluster.log.stream, error)
 
 
-def _collect_garbage() -> None:
-    """Run the garbage collector, to free the copy of the State that diagnosing the jobs leaves behind.
+def _test_next_runs_or_warn(followed: _FollowedCluster, cpu_s: float) -> None:
+    try:
+        followed.next_runs.run_round(cpu_s, ThreadThrottle().sleep_if_others_busy)
+    except GangerError as error:
+        log.warning("the next runs of cluster %r were not tested: %s", followed.cluster.log.stream, error)
 
-    The copy has reference cycles, and its Pods do not count towards Python's GC threshold, so hundreds of
+
+def _collect_garbage() -> None:
+    """Run the garbage collector, to free the copies of the State that a round leaves behind.
+
+    A copy has reference cycles, and its Pods do not count towards Python's GC threshold, so hundreds of
     copies would pile up. The oldest generation is collected every tenth time, as Python does.
     """
     gc.collect(2 if gc.get_count()[2] >= gc.get_threshold()[2] else 1)
@@ -288,7 +306,7 @@ class _UnstartedJobsCollector(Collector):
     ) -> "dict[tuple[str, ...], list[JobWithCause]]":
         by_labels: dict[tuple[str, ...], list[JobWithCause]] = defaultdict(list)
         for job in jobs:
-            namespace = job.ref.namespace if self._is_named(cluster, job.ref.namespace) else ""
+            namespace = namespace_label(self._is_named, cluster, job.ref.namespace)
             stage = job.code.partition(".")[0]
             by_labels[cluster, namespace, stage, job.code, job.outlook.value].append(job)
         return by_labels

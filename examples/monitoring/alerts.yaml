@@ -34,6 +34,21 @@ groups:
             A job in {{ $labels.cluster }}{{ with $labels.namespace }}, namespace {{ . }},{{ end }}
             has waited for {{ $value | humanizeDuration }}: {{ $labels.code }}.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why?namespace={{ $labels.namespace }}#{{ $labels.code }}
+      # The next run of a CronJob cannot start. `ganger changes` lists these runs, and `ganger why cronjob/NAME` has the
+      # remedy. Suspend a CronJob that is no longer needed.
+      - alert: GangerNextRunBlocked
+        # The delay outlasts a node's reboot. The range bridges a failed scrape, or a restart of ganger.
+        # `code` is left out, since a cause that changes, as from cordoned to deleted nodes, would end the alert.
+        expr: max by (cluster, namespace) (max_over_time(ganger_next_runs_blocked[5m]))
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The next run of a CronJob in {{ $labels.cluster }}{{ with $labels.namespace }}, namespace {{ . }},{{ end }}
+            cannot start, and waiting will not help. `ganger changes` lists all such runs.
+            `ganger why cronjob/NAME -n {{ with $labels.namespace }}{{ . }}{{ else }}NAMESPACE{{ end }}`
+            has the cause and the remedy.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/changes
       # A gang occupies nodes, but is below its minimum. Free capacity for the gang, or delete it.
       - alert: GangerGangShort
         expr: max by (cluster) (ganger_scheduler_short_gangs) > 0
@@ -94,6 +109,18 @@ groups:
         annotations:
           summary: ganger fails to check some jobs of {{ $labels.cluster }}, which may be stuck.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
+      # GangerNextRunBlocked can miss a CronJob. `kubectl logs` has the error; without an error, a pass takes hours.
+      # `ganger changes` tests all next runs.
+      - alert: GangerNextRunsNotTested
+        # The time is 0 until the first pass has ended, so the delay must outlast a pass.
+        expr: time() - max by (cluster) (ganger_next_runs_tested_timestamp_seconds) > 3600
+        for: 120m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The next runs of some CronJobs of {{ $labels.cluster }} were not tested in the last hour, and may be blocked.
+            Run `ganger changes`.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/changes
       # No recorder or scheduler answers. `kubectl describe` its Pod; after OOMKilled, raise the memory limit. If
       # another cluster answers, this alert ends after a day.
       - alert: GangerRecorderDown

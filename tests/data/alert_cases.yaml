@@ -64,6 +64,57 @@ tests:
             exp_annotations:
               summary: "A job in prod, namespace ml, has waited for 6h 30m 0s: scheduling.resources."
               page: https://ganger.example.com/clusters/prod/ui/why?namespace=ml#scheduling.resources
+  - name: a blocked next run alerts once for two replicas, through a restart and a new cause, but not for a reboot
+    interval: 1m
+    input_series:
+      - series: ganger_next_runs_blocked{instance="a", cluster="prod", namespace="ml", code="scheduling.room"}
+        values: 1x20 stale
+      - series: ganger_next_runs_blocked{instance="a", cluster="prod", namespace="ml", code="scheduling.resourceAbsent"}
+        values: _x21 1x19 stale
+      - series: ganger_next_runs_blocked{instance="b", cluster="prod", namespace="ml", code="scheduling.resourceAbsent"}
+        values: _x21 1x19 stale
+      - series: ganger_next_runs_blocked{cluster="prod", namespace="reboot", code="scheduling.room"}
+        values: 1x23 stale
+      - series: ganger_next_runs_blocked{cluster="test", code="creation.quotaExceeded"}
+        values: 2x20 stale _x2 2x16 stale
+    alert_rule_test:
+      - {eval_time: 29m, alertname: GangerNextRunBlocked, exp_alerts: []}
+      - eval_time: 30m
+        alertname: GangerNextRunBlocked
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod, namespace: ml}
+            exp_annotations:
+              summary: >-
+                The next run of a CronJob in prod, namespace ml,
+                cannot start, and waiting will not help. `ganger changes` lists all such runs.
+                `ganger why cronjob/NAME -n ml` has the cause and the remedy.
+              page: https://ganger.example.com/clusters/prod/ui/changes
+          - exp_labels: {severity: warning, cluster: test}
+            exp_annotations:
+              summary: >-
+                The next run of a CronJob in test
+                cannot start, and waiting will not help. `ganger changes` lists all such runs.
+                `ganger why cronjob/NAME -n NAMESPACE` has the cause and the remedy.
+              page: https://ganger.example.com/clusters/test/ui/changes
+      - {eval_time: 46m, alertname: GangerNextRunBlocked, exp_alerts: []}
+  - name: next runs that no replica tests alert, but a long first pass does not
+    interval: 1m
+    input_series:
+      - {series: 'ganger_next_runs_tested_timestamp_seconds{cluster="prod"}', values: 0x200}
+      - {series: 'ganger_next_runs_tested_timestamp_seconds{cluster="large"}', values: 0x100 6000+60x100}
+      - {series: 'ganger_next_runs_tested_timestamp_seconds{instance="a", cluster="lab"}', values: 0x200}
+      - {series: 'ganger_next_runs_tested_timestamp_seconds{instance="b", cluster="lab"}', values: 0+60x200}
+    alert_rule_test:
+      - {eval_time: 180m, alertname: GangerNextRunsNotTested, exp_alerts: []}
+      - eval_time: 181m
+        alertname: GangerNextRunsNotTested
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod}
+            exp_annotations:
+              summary: >-
+                The next runs of some CronJobs of prod were not tested in the last hour, and may be blocked.
+                Run `ganger changes`.
+              page: https://ganger.example.com/clusters/prod/ui/changes
   - name: a gang stays short under the replica that leads
     interval: 1m
     input_series:

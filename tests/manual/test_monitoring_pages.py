@@ -29,6 +29,7 @@ from ganger.worker.cluster import Cluster
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.commands.record_process import RecordProcess
 from support.manual.markdown import REFERENCE, table, with_generated
+from support.objects.submitted_jobs import cron_job_of, job
 from support.paths import REPO
 from support.questions.asking import case_of, report
 from support.stores.empty_store import open_new_store
@@ -36,7 +37,7 @@ from support.stores.waiting import wait_for
 
 
 def job_families():
-    with case_of(report("taint"), "Job/any/tune") as case:
+    with case_of([*report("taint"), cron_job_of(job(1, 64), "nightly")], "Job/any/tune") as case:
         jobs = JobMetrics([case.cluster])
         jobs.patience_s = 60
         text = asyncio.run(jobs.prometheus_text(lambda *_: True))
@@ -91,7 +92,8 @@ def test_metrics_reference_has_every_metric_and_alert(tmp_path, golden_page):
     of_server = {each.name for each in Metrics().registry.collect()}
     parts = {
         "jobs": metric_table(each for each in jobs if "unstarted" in each.name),
-        "gpus": metric_table(each for each in jobs if "unstarted" not in each.name),
+        "next runs": metric_table(each for each in jobs if "next_runs" in each.name),
+        "gpus": metric_table(each for each in jobs if not re.search("unstarted|next_runs", each.name)),
         "recorder": metric_table(recorder_families()),
         "scheduling": metric_table(each for each in scheduler if each.name in of_server),
         "scheduler": metric_table(each for each in scheduler if each.name not in of_server),

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import re
 from collections import Counter
 from types import FunctionType, ModuleType
 from weakref import WeakSet
@@ -26,6 +27,7 @@ from ganger.schedule.api_requests import ServerAnswer
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.log import EventLog
 from ganger.why.checks.runner import headline_text_for
+from support.objects import submitted_jobs
 from support.running.binding_world import BindingWorld
 
 FIXED_SIZES = (
@@ -37,6 +39,9 @@ FIXED_SIZES = (
     (policy_state, "_CACHES"),
 )
 """Caches that hold a few megabytes at most. A test has too few Jobs to fill them."""
+
+WAITING_JOB = re.compile(rb'ganger_unstarted_jobs\{.*outlook="(?!idle)')
+"""A CronJob that waits for its schedule is idle."""
 
 
 def scrape(world, metrics):
@@ -64,7 +69,7 @@ def run_job(world, metrics, number):
         labels = {GANG_NAME: name, GANG_MINIMUM: "2"}
         world.add_pod(f"{name}-{index}", template["spec"], labels=labels, ownerReferences=owners)
     world.run(2, seconds=10)
-    assert b"ganger_unstarted_jobs{" in scrape(world, metrics)
+    assert WAITING_JOB.search(scrape(world, metrics))
     server.remove("Pod", f"ns/{name}-rival")
     world.run(5, seconds=10)
     for key, pod in server.pods().items():
@@ -72,10 +77,18 @@ def run_job(world, metrics, number):
         server.edit("Pod", key, "status", phase="Succeeded")
     world.run(1)
     for kind, key in list(server.objects):
-        if kind != "Node":
+        if kind not in ("Node", "CronJob"):
             server.remove(kind, key)
     world.run(2, seconds=10)
-    assert b"ganger_unstarted_jobs{" not in scrape(world, metrics)
+    assert not WAITING_JOB.search(scrape(world, metrics))
+
+
+def cron_job_with_cpus(name, cpus):
+    made = submitted_jobs.cron_job_of(submitted_jobs.job(1, 0, schedulerName="ganger"), name, "ns")
+    made["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["cpu"] = (
+        cpus
+    )
+    return made
 
 
 def count_reachable(roots, but):
@@ -100,6 +113,8 @@ def test_scheduler_retains_no_objects_of_deleted_jobs(sqlite_store, monkeypatch,
     monkeypatch.setattr(status_reporter, "EXPLAINING_SHARE", 0)  # each refusal is explained
     world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 2})
     world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
+    world.server.put(cron_job_with_cpus("fits", "2"))
+    world.server.put(cron_job_with_cpus("too-large", "3"))
     world.commit([SchedulerConfigured(gpu=policy, scheduler_names=("ganger",))])
     world._actuators.append(
         status_reporter.StatusReporter(SchedulerMetrics(world.cluster), headline_text_for)
@@ -124,6 +139,7 @@ def test_scheduler_retains_no_objects_of_deleted_jobs(sqlite_store, monkeypatch,
         counts.append(count_reachable(roots, but=(sqlite_store, world.server, world.cluster.log)))
     assert {kind: more for kind, more in (counts[1] - counts[0]).items() if more >= 5} == {}
     assert len(copies) <= 1
+    assert b"ganger_next_runs_blocked{" in scrape(world, metrics)
 
 
 def test_manifest_cache_is_invalidated_when_the_log_rolls_back(sqlite_store):

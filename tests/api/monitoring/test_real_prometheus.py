@@ -4,7 +4,8 @@ Prometheus finds its targets through a real API server: Pods with the templates 
 run on this machine. Only these things differ from the shipped files:
 
 - The scrape job gets the API server's address, its CA and a token, which a Pod would find by itself.
-- Prometheus scrapes and evaluates each second, and each `for:` is a second.
+- Prometheus scrapes and evaluates each second, and each `for:` is a second. The range by which
+  GangerNextRunBlocked outlasts its cause is five seconds.
 - The metrics ports are free loopback ports. The schedulers also get `--metrics-namespaces`.
 """
 
@@ -38,7 +39,7 @@ from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import POSTGRESQL, SCHEDULER, deployed
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
-from support.objects.submitted_jobs import deployment, job
+from support.objects.submitted_jobs import cron_job_of, deployment, job
 from support.paths import REPO
 from support.real_cluster.cluster import RealCluster
 
@@ -54,6 +55,8 @@ RULES = (SHIPPED / "alerts.yaml").read_text()
 ALERT_NAMES = re.findall(r"- alert: (\w+)", RULES)
 GANGER_PODS = "/api/v1/namespaces/ganger/pods"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+CRON_JOBS = "/apis/batch/v1/namespaces/default/cronjobs"
+BLOCKED_RUNS_PANEL = "CronJobs whose next run cannot start"
 RBAC = "rbac.authorization.k8s.io"
 
 
@@ -122,7 +125,8 @@ def run_prometheus(server: RealApiServer, folder: Path) -> Iterator[Prometheus]:
         "tls_config": {"ca_file": "ca.crt"},
     }
     (folder / "prometheus.yaml").write_text(json.dumps(config))
-    (folder / "alerts.yaml").write_text(re.sub(r"for: \d+m", "for: 1s", RULES))
+    quick_rules = re.sub(r"for: \d+m", "for: 1s", RULES).replace("_blocked[5m]", "_blocked[5s]")
+    (folder / "alerts.yaml").write_text(quick_rules)
 
     address = f"127.0.0.1:{free_port()}"
     options = ("--config.file=prometheus.yaml", "--storage.tsdb.path=tsdb", f"--web.listen-address={address}")
@@ -204,7 +208,7 @@ def monitored(tmp_path: Path) -> Iterator[tuple[RealCluster, Prometheus]]:
         cluster = RealCluster(server, tmp_path)
         # The controllers start only now, so that they create no Pods for the Deployments of deploy/.
         server.client.delete("/apis/apps/v1/namespaces/ganger/deployments").raise_for_status()
-        controllers = "job,deployment,replicaset"
+        controllers = "cronjob,job,deployment,replicaset"
         stack.enter_context(run_components(server, tmp_path, controllers=controllers, scheduler=True))
         prometheus = stack.enter_context(run_prometheus(server, tmp_path))
         cluster.create(node("system"), node("large", gpu=8), node("small", gpu=4))
@@ -260,8 +264,10 @@ def test_prometheus_alerts_only_for_jobs_behind_a_service_and_fills_the_dashboar
     assert prometheus.get(f"label/{label}/values", **{"match[]": metric}) == ["recorded", "scheduled"]
     titles = list(PANELS)
     of_scheduler = set(titles[titles.index("Schedulers that lead") :])
-    assert_becomes(lambda: prometheus.empty_panels("recorded"), of_scheduler)
-    assert_becomes(lambda: prometheus.empty_panels("scheduled"), {"Agreement with the scheduler"})
+    assert_becomes(lambda: prometheus.empty_panels("recorded"), {BLOCKED_RUNS_PANEL, *of_scheduler})
+    assert_becomes(
+        lambda: prometheus.empty_panels("scheduled"), {BLOCKED_RUNS_PANEL, "Agreement with the scheduler"}
+    )
 
     # Both replicas export the cluster, but nothing counts twice.
     totals = {"Allocated GPUs": [12, 12], "GPUs that jobs wait for": [16], "GPUs that they ask for": [16]}
@@ -269,3 +275,58 @@ def test_prometheus_alerts_only_for_jobs_behind_a_service_and_fills_the_dashboar
     assert_becomes(
         lambda: {title: list(map(sum, prometheus.panel(title, "scheduled"))) for title in totals}, totals
     )
+
+
+def wait_for_new_passes(prometheus: Prometheus) -> None:
+    """Wait until all three processes have tested each next run in a pass that begins after this call."""
+    is_newer = f"ganger_next_runs_tested_timestamp_seconds > bool {time.time()}"
+    assert_becomes(lambda: prometheus.values(is_newer), [1, 1, 1])
+
+
+def test_retiring_the_pool_of_a_cron_job_alerts_before_its_next_run_but_a_busy_pool_does_not(
+    monitored: tuple[RealCluster, Prometheus],
+) -> None:
+    cluster, prometheus = monitored
+    pool = node("training", gpu=8, labels={"pool": "training"})
+    run = job(1, 8, schedulerName="ganger", nodeSelector={"pool": "training"})
+
+    # A Job fills the pool, and another Job waits for it. The next run would only have to wait, too.
+    cluster.create(pool, run | {"metadata": {"name": "runs"}})
+    wait_for_phases(cluster, "Running")
+    cluster.create(run | {"metadata": {"name": "waits"}})
+    cluster.client.post(CRON_JOBS, json=cron_job_of(run, "nightly")).raise_for_status()
+    waiting = 'ganger_unstarted_jobs{code="scheduling.resources", outlook="waiting"}'
+    assert_becomes(lambda: prometheus.values(waiting), [1, 1, 1])
+    watched = 'ganger_recorder_objects{resource=~"cronjobs.*"} > 0'
+    assert_becomes(lambda: prometheus.values(watched), [1, 1])  # the standby reads the leader's log
+    wait_for_new_passes(prometheus)
+    assert_becomes(lambda: prometheus.values("ganger_next_runs_untested"), [0, 0, 0])
+    assert prometheus.values("max_over_time(ganger_next_runs_blocked[1h])") == []
+    assert_becomes(prometheus.alerts, [])
+
+    # Both Jobs end, and the pool is retired. No job waits, so only the next run shows the harm.
+    for phases in (("Pending", "Running"), ("Running", "Succeeded")):
+        pods = wait_for_phases(cluster, *phases)
+        cluster.finish([each for each in pods.values() if each["status"]["phase"] == "Running"])
+    cluster.delete("Node", "training")
+    text = (
+        "The next run of a CronJob in {} cannot start, and waiting will not help. `ganger changes` lists all "
+        "such runs. `ganger why cronjob/NAME -n {}` has the cause and the remedy."
+    )
+    assert_becomes(
+        prometheus.alerts,
+        [
+            ("GangerNextRunBlocked", "firing", text.format("recorded", "NAMESPACE")),
+            ("GangerNextRunBlocked", "firing", text.format("scheduled, namespace default,", "default")),
+        ],
+    )
+    assert cluster.objects("Job").keys() == {"runs", "waits"}
+    assert_becomes(lambda: prometheus.values("ganger_next_runs_blocked"), [1, 1, 1])
+    assert_becomes(lambda: prometheus.panel(BLOCKED_RUNS_PANEL, "scheduled"), [[1]])
+
+    # The pool comes back. The alert ends because the run can start, and not for lack of a test.
+    cluster.create(pool)
+    assert_becomes(prometheus.alerts, [])
+    assert_becomes(lambda: prometheus.values("ganger_next_runs_untested"), [0, 0, 0])
+    cluster.create(run | {"metadata": {"name": "next"}})
+    wait_for_phases(cluster, "Running", "Succeeded", "Succeeded")

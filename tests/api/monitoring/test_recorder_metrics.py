@@ -25,6 +25,7 @@ from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from support.objects.submitted_jobs import cron_job_of, job
 from support.paths import DATA, REPO
 from support.questions.asking import case_of, report
 from support.stores.empty_store import open_new_store
@@ -118,14 +119,14 @@ def test_readyz_fails_if_recorder_lags_and_livez_only_if_it_hangs(
 
 @cache
 def _job_samples() -> list[Sample]:
-    """Return the samples about jobs and gangs of `ganger schedule`, where one job is stuck."""
-    with case_of(report("taint"), "Job/any/tune") as case:
+    """Return the samples about jobs and gangs of `ganger schedule`, where a job and a next run are stuck."""
+    with case_of([*report("taint"), cron_job_of(job(1, 64), "nightly")], "Job/any/tune") as case:
         jobs = JobMetrics([case.cluster])
         jobs.patience_s = 60
         app = metrics_app("prod", RecorderProgress(), scheduler=SchedulerMetrics(case.cluster), jobs=jobs)
         families = text_string_to_metric_families(TestClient(app).get("/metrics").text)
     samples = (each for family in families for each in family.samples)
-    return [each for each in samples if re.search("unstarted|short|_gpus|job_wait", each.name)]
+    return [each for each in samples if re.search("unstarted|next_runs|short|_gpus|job_wait", each.name)]
 
 
 @cache
@@ -147,7 +148,7 @@ def _not_exported(query: str, text: str) -> set[str]:
     bare = re.sub(r'"[^"]*"|\[.*?\]', "", query)
     words = set(re.findall(r"\b[a-z_]\w*\b(?! ?\()", bare)) - {"and", "or", "unless", "offset"}
     metrics = words & {each.name for each in samples}
-    shown = set(re.findall(r"\{\{ ?(?:with )?(?:\$labels\.)?(\w+)", text)) - {"end"}
+    shown = set(re.findall(r"\{\{ ?(?:with )?(?:\$labels\.)?(\w+)", text)) - {"else", "end"}
     missing = set() if metrics else set(words)
     for metric in metrics:
         pairs = {pair for each in samples if each.name == metric for pair in each.labels.items()}

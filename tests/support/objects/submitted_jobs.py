@@ -1,5 +1,7 @@
 """Jobs to submit with `whatif`, and small clusters for them."""
 
+from datetime import UTC, datetime
+
 from ganger.testing.manifests import GPU, node, pod
 
 KUEUE, VOLCANO = "kueue.x-k8s.io/v1beta2", "scheduling.volcano.sh/v1beta1"
@@ -20,6 +22,13 @@ def job(pods, gpus, *, of_job=(), of_pods=(), own=(), **fields):
     template = {"metadata": dict(of_pods), "spec": spec_of(gpus, **fields)}
     spec = {"parallelism": pods, "completions": pods, "template": template, **dict(own)}
     return thing("batch/v1", "Job", "train", spec, **dict(of_job))
+
+
+def cron_job_of(made, name, namespace="default", **spec):
+    """Return a CronJob with the Job `made` as its template. Its next run is about half a year away."""
+    month = (datetime.now(UTC).month + 5) % 12 + 1
+    spec = {"schedule": f"0 0 1 {month} *", "jobTemplate": {"spec": made["spec"]}, **spec}
+    return thing("batch/v1", "CronJob", name, spec, namespace)
 
 
 def lone_pod(name, gpus, *, scheduler=None, **metadata):
