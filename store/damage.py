@@ -57,7 +57,10 @@ def remember_damage(log: EventLog) -> Iterator[None]:
         position = error.position if isinstance(error, CorruptLog) else None
         mark = mark_damage(log, None if position is None else [position])
         if mark.is_damaged:
-            raise DamageFound(mark.describe(log.stream), position) from error
+            message = mark.describe(log.stream)
+            if isinstance(error, DamagedEvent) and error.span is not None:
+                message += f". {error.span.describe_readable_moments()}"
+            raise DamageFound(message, position) from error
         if not isinstance(error, DamagedEvent | StoreDamaged):
             raise  # the event is as it was written
         fault = error.describe() if isinstance(error, DamagedEvent) else error

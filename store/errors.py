@@ -1,6 +1,9 @@
 """Errors of a store. Each message is one line and says what to do."""
 
+from typing import NamedTuple
+
 from ganger.domain.errors import CorruptLog, GangerError
+from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
 
 MISSING_EVENT = "the event is missing"
 
@@ -48,16 +51,55 @@ class MarkedAsDamaged(StoreReadOnly):
         super().__init__(f"writes are refused: {describe_harmful_damage(stream, fault)}")
 
 
+class UnreadableSpan(NamedTuple):
+    """The States after the position `after` and before the position `before`, whose times are in µs."""
+
+    after: int
+    after_us: int
+    before: int
+    before_us: int
+
+    def describe(self) -> str:
+        return f"the states between {self._describe_start()} and {self._describe_end()}"
+
+    def describe_readable_moments(self) -> str:
+        earlier = f"up to {self._describe_start()}, and " if self.after else ""
+        return f"Answers are possible {earlier}from {self._describe_end()} on"
+
+    def _describe_start(self) -> str:
+        return _describe_moment(self.after, self.after_us) if self.after else "the beginning of the log"
+
+    def _describe_end(self) -> str:
+        return _describe_moment(self.before, self.before_us)
+
+
+def _describe_moment(position: int, at: int) -> str:
+    return f"position {position} ({strip_zero_micros(rfc3339_micro(at))})"
+
+
 class DamagedEvent(CorruptLog):
-    """A stored event is missing, or is not as it was written."""
+    """A stored event is missing, or is not as it was written.
+
+    If a State was needed, `span` has the States that cannot be read because of the event.
+    """
 
     position: int
 
-    def __init__(self, stream: str, position: int, fault: str) -> None:
+    def __init__(self, stream: str, position: int, fault: str, span: UnreadableSpan | None = None) -> None:
         advice = f"The log of cluster {stream!r} is damaged there: `ganger log verify` names the way out"
+        if span is not None:
+            advice += f". {span.describe_readable_moments()}"
         super().__init__(f"{fault}. {advice}", position=position)
         self.stream = stream
         self.fault = fault
+        self.span = span
+
+    @property
+    def next_readable_position(self) -> int:
+        return self.position if self.span is None else self.span.before
+
+    def with_span(self, span: UnreadableSpan | None) -> "DamagedEvent":
+        return DamagedEvent(self.stream, self.position, self.fault, span)
 
     def describe(self) -> str:
         return f"position {self.position}: {self.fault}"

@@ -238,6 +238,16 @@ class EventLog:
         """Return the events at the given positions, in log order, skipping those that are not in the log."""
         return list(self._require_intact(self.scan_positions(positions)))
 
+    def search_positions(self, positions: Sequence[int]) -> Iterator[StoredEvent]:
+        """Read as `events_at_positions` does, for a search that `skipping_damage` lets go on."""
+        wanted = set(positions)
+        while True:
+            try:
+                return iter(self.events_at_positions(sorted(wanted)))
+            except DamagedEvent as damage:
+                skip_or_raise(damage)
+                wanted.remove(damage.position)
+
     def scan_positions(self, positions: Sequence[int]) -> list[CheckedEvent]:
         """Read as `events_at_positions` does, but return the damage of an event instead of raising it."""
         wanted = sorted(set(positions))

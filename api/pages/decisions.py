@@ -39,6 +39,7 @@ from ganger.history.rejections import (
 )
 from ganger.history.selection import parse_period, select_decisions
 from ganger.store.chain import StoredEvent
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.rejection_causes.waits import LATE_NOTE, FoldedWait
 from ganger.worker.cluster import Cluster
 
@@ -130,7 +131,7 @@ def _first_counted_event(cluster: Cluster, wanted: RejectionFilter, position: in
     after = min(position, parse_period(cluster, wanted).last) - _COUNTED_EVENTS
     if after <= cluster.log.position_before_start():
         return None
-    return cluster.log.get(after + 1)
+    return next(cluster.log.search_positions([after + 1, after + 2]), None)
 
 
 def _wait_row(wait: FoldedWait) -> _Row:
@@ -159,7 +160,8 @@ def _other_rows(cluster: Cluster, wanted: RejectionFilter, *, after: int, before
             if wanted.object is not None or not confirms_rejection:
                 yield _advice_row(stored, decision)
         elif decision.outcome == "scheduled":
-            yield _success_row(cluster, stored, decision)
+            with left_out_if_unreadable():
+                yield _success_row(cluster, stored, decision)
 
 
 def _advice_row(stored: StoredEvent, advice: Advised) -> _Row:

@@ -31,12 +31,13 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.domain.workloads.read_scope import scope_of, summarize_missing_rights
-from ganger.history.gaps import describe_gaps_at
+from ganger.history.gaps import damage_notes, describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
 from ganger.history.times.present import default_period_end
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
@@ -71,9 +72,10 @@ class PageRoute(PastStateRoute):
 
         async def handle_page_request(request: Request) -> Response:
             try:
-                return await _redirect_to_exact_time(request) or _apply_prefer_minimal_header(
-                    request, await answer(request)
-                )
+                with skipping_damage():  # `PageFrame.render` names it
+                    return await _redirect_to_exact_time(request) or _apply_prefer_minimal_header(
+                        request, await answer(request)
+                    )
             except RequestValidationError as wrong:
                 return await _error_page(request, bad_parameter_error(wrong))
             except GangerError as error:
@@ -154,6 +156,7 @@ class PageFrame:
     def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
         self._request = request
         self._cluster = cluster
+        self._shown_damage: set[str] = set()
         self._state = state
         self.sees_all = user_access_of(request).sees_all
         self.position = state.position
@@ -234,10 +237,14 @@ class PageFrame:
         The HTTP status has already been sent, so a failure is passed to the template as `error`.
         """
 
+        @skipping_damage()
         def render_part() -> str:
-            return render_template(
+            part = render_template(
                 template, self._values | redact_page_values(self._request, {"error": "", **find()})
             )
+            notes = [each for each in damage_notes() if each not in self._shown_damage]
+            self._shown_damage.update(notes)
+            return part + render_template("damage_notes.html", {"notes": notes}) if notes else part
 
         try:
             async with concurrency_limits_of(self._request).questions.acquire(self._request):

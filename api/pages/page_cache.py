@@ -39,5 +39,6 @@ class PageCache:
         if (kept := self._projection) is not None and kept[0] == position:
             return kept[1]
         projection = build_projection(self._cluster, stop=make_timeout_check(within_s))
-        self._projection = (position, projection) if len(projection.jobs) <= _MAX_CACHED_JOBS else None
+        may_keep = len(projection.jobs) <= _MAX_CACHED_JOBS and not projection.has_skipped_damage
+        self._projection = (position, projection) if may_keep else None
         return projection

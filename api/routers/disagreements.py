@@ -11,6 +11,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.history.times.moments import MOMENT_FORMS
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.disagreements.listing import DisagreementList, find_disagreements
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRoute)
@@ -23,6 +24,7 @@ Bound = Annotated[str | None, Query(description=MOMENT_FORMS)]
     summary="Disagreements with the cluster's scheduler, newest first",
     responses=openapi_responses(DisagreementList, 400, 404, 410, 429),
 )
+@skipping_damage()
 def list_disagreements(
     served: ExistingCluster,
     since: Bound = None,

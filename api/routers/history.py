@@ -26,6 +26,7 @@ from ganger.api.url_parameters import (
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
 from ganger.history.excerpt import Excerpt, ExcerptBound
+from ganger.history.gaps import damage_notes
 from ganger.history.job_subjects import find_owning_job
 from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
@@ -33,6 +34,7 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.questions.named_objects import Purpose
 from ganger.store.chain import StoredEvent
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.story.items import StoryPage
 from ganger.worker.cluster import Cluster
 
@@ -78,6 +80,7 @@ _HISTORY: dict[str, Any] = {
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}/history", **_HISTORY)
+@skipping_damage()
 def history(
     request: Request,
     served: ExistingCluster,
@@ -100,6 +103,7 @@ def history(
 
 
 @router.get("/{kind}/{name}/history", **_HISTORY)
+@skipping_damage()
 def history_cluster_wide(
     request: Request, served: ExistingCluster, kind: str, name: str, query: History, known: IfNoneMatch = None
 ) -> Response:
@@ -138,10 +142,13 @@ def _history_response(
         return json_reply(story)
     events = _page_events_plus_one(excerpt, query)
     page, more = events[: query.limit], len(events) > query.limit
+    following = page[-1].position if more else None
+    if notes := damage_notes():  # no ETag, so that no client keeps the page after a repair
+        return raw_json_reply(encode_log_page(page, next=following, notes=notes))
     tag = _page_etag(page, more=more)
     if _etag_matches(if_none_match, tag):
         return Response(status_code=304, headers={"ETag": tag})
-    reply = raw_json_reply(encode_log_page(page, next=page[-1].position if more else None))
+    reply = raw_json_reply(encode_log_page(page, next=following))
     reply.headers["ETag"] = tag
     return reply
 

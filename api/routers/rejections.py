@@ -34,6 +34,7 @@ from ganger.history.rejections import (
     find_rejections,
     needs_examiner,
 )
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.rejection_causes.waits import WaitExaminer
 from ganger.worker.cluster import Cluster
 
@@ -102,6 +103,7 @@ class RejectionQuery(FilterQuery):
     summary="Rejections and their causes",
     responses=openapi_responses(RejectionPage | RejectionCounts, 400, 404, 410, 429),
 )
+@skipping_damage()
 def rejections(
     request: Request, served: ExistingCluster, query: Annotated[RejectionQuery, Query()]
 ) -> Response:

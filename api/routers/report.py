@@ -18,6 +18,7 @@ from ganger.history.times.moments import MOMENT_FORMS
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.report.totals import ALL_GROUPINGS, GroupBy, Report, check_grouping
+from ganger.store.skipped_damage import skipping_damage
 
 PARTIAL_REPORT_NOTE: Final = "The report has only the namespaces in which you may list Pods."
 
@@ -27,6 +28,7 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRout
 
 
 @router.get("/report", summary="GPU-hours and waits", responses=openapi_responses(Report, 400, 404, 410, 429))
+@skipping_damage()
 def report(
     request: Request,
     served: ExistingCluster,

@@ -17,6 +17,7 @@ from ganger.history.times.moments import MOMENT_FORMS
 from ganger.questions.named_objects import Purpose
 from ganger.questions.named_timeline import build_timeline_of
 from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
+from ganger.store.skipped_damage import skipping_damage
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
@@ -32,6 +33,7 @@ About = Annotated[
 @router.get(
     "/timeline", summary="The cluster over time", responses=openapi_responses(Timeline, 400, 404, 410, 429)
 )
+@skipping_damage()
 def cluster_over_time(
     request: Request,
     served: ExistingCluster,

@@ -97,6 +97,8 @@ class StateDifference(DifferencePart, frozen=True, kw_only=True):
     """The changes in the scheduling queue, sorted by entity."""
     configuration: tuple[FieldChange, ...]
     """The scheduler's settings that differ."""
+    notes: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """What the answer lacks because the log is damaged. Left out if it lacks nothing."""
 
     @property
     def same(self) -> bool:

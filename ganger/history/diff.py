@@ -1,8 +1,13 @@
 """The differences between two points in time of a cluster."""
 
+from msgspec.structs import replace
+
 from ganger.domain.describing.difference import StateDifference, diff_states
+from ganger.domain.state.state import State
+from ganger.history.gaps import damage_notes
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
+from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
 from ganger.worker.cluster import Cluster
 
 
@@ -11,8 +16,15 @@ def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None =
     before = cluster.state_at(since.position)
     if until is not None:
         after, now = cluster.state_at(until.position), until.now
-        return diff_states(before, after, then=since.now, now=now, manifests_at=cluster.manifests_at)
+        return _compare(cluster, before, after, then=since.now, now=now)
     with cluster.lock:
         cluster.refresh()
-        now = present_time(cluster)
-        return diff_states(before, cluster.state, then=since.now, now=now, manifests_at=cluster.manifests_at)
+        return _compare(cluster, before, cluster.state, then=since.now, now=present_time(cluster))
+
+
+@skipping_damage()
+def _compare(cluster: Cluster, before: State, after: State, *, then: int, now: int) -> StateDifference:
+    """If a manifest is damaged, the changed objects get no descriptions."""
+    with left_out_if_unreadable():
+        return diff_states(before, after, then=then, now=now, manifests_at=cluster.manifests_at)
+    return replace(diff_states(before, after, then=then, now=now), notes=damage_notes())

@@ -1,6 +1,6 @@
 """Notes about what a log lacks: the times in which a recorder did not watch, and damaged events."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -10,14 +10,14 @@ from ganger.domain.describing.event_summaries import describe_watch_gap
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log.events import NotWatched
 from ganger.domain.state.state import State
 from ganger.history.times.present import OVERDUE_US
 from ganger.record.logged_gaps import LoggedGap, read_gaps_split_by_kind
-from ganger.store.errors import describe_harmful_damage
+from ganger.store.errors import DamagedEvent, describe_harmful_damage
 from ganger.store.log import EventLog
-from ganger.store.skipped_damage import skipping_damage
+from ganger.store.skipped_damage import skipped_events, skipping_damage
 from ganger.worker.cluster import Cluster
 
 MAX_GAP_NOTES: Final = 3
@@ -39,13 +39,28 @@ def has_lost_pods(gap: NotWatched) -> bool:
 
 
 def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
-    """Return notes on recording gaps in a period. Skips the last second, as every recording ends in a gap."""
-    with skipping_damage() as skipped:
+    """Return notes on the recording gaps in a period, and the `damage_notes`.
+
+    The last second is left out, since every recording ends in a gap.
+    """
+    with skipping_damage():
         gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
-    notes = describe_gaps(gaps)
-    if skipped:
-        notes.append(f"The gaps of the record may be wrong: {_describe_skipped_events(skipped)}.")
-    return notes
+        return [*describe_gaps(gaps), *damage_notes()]
+
+
+def damage_notes() -> tuple[str, ...]:
+    """Return a sentence on the damage that the running question has left out so far, if there is any."""
+    return (f"This answer {_describe_skipped_events()}.",) if skipped_events() else ()
+
+
+@contextmanager
+def asking_about_moment(cluster: Cluster) -> Iterator[None]:
+    """Skip damage in the block. If the moment rests on damage, the error says which moments do not."""
+    try:
+        with skipping_damage():
+            yield
+    except DamagedEvent as damage:
+        raise cluster.with_unreadable_span(damage, also_manifest=True) from damage.__cause__
 
 
 def describe_gaps(gaps: Sequence[NotWatched]) -> list[str]:
@@ -67,20 +82,24 @@ def describe_gaps_at(cluster: Cluster, at: int, state: State | None = None) -> t
     if harm and (log.position_at(at) if state is None else state.position) < log.head().position:
         harm = None  # writes went on at that time
     sentences = [describe_harmful_damage(log.stream, harm)] if harm else []
-    with skipping_damage() as skipped:
+    with skipping_damage():
         if state is None or state.observed is not None:
             sentences += _describe_recording_gaps(cluster, at, expects_commits=not harm)
-    if skipped:
-        sentences.append(_describe_skipped_events(skipped))
+        if skipped_events():
+            sentences.append(f"this answer {_describe_skipped_events()}")
     return tuple(sentences)
 
 
-def _describe_skipped_events(positions: Collection[int]) -> str:
-    if len(positions) == 1:
-        events = f"the damaged event at position {min(positions)}"
+def _describe_skipped_events() -> str:
+    skipped = skipped_events()
+    if len(skipped) == 1:
+        missing = f"the damaged event at position {min(skipped)}"
     else:
-        events = f"{len(positions)} damaged events from position {min(positions)} on"
-    return f"this answer lacks {events}; `ganger log verify` names the way out"
+        missing = f"{len(skipped)} damaged events from position {min(skipped)} on"
+    spans = sorted({each.span for each in skipped.values() if each.span is not None})
+    if spans:
+        missing += f", and {first_few([span.describe() for span in spans])}"
+    return f"lacks {missing}; `ganger log verify` names the way out"
 
 
 def _describe_recording_gaps(cluster: Cluster, at: int, *, expects_commits: bool) -> tuple[str, ...]:

@@ -41,6 +41,7 @@ from ganger.history.gaps import gaps_between
 from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster import Cluster
 
 _CATCH_UP_US = 2 * SECOND
@@ -161,7 +162,9 @@ def to_history_entries(
             case NodeUpdated(deletion=None) if fields == []:
                 summary = ""
             case GroupAttempted(same_as=int(position)):
-                summary = summarize_event(payload, subject, findings_at(position))
+                summary = summarize_event(payload, subject)
+                with left_out_if_unreadable():
+                    summary = summarize_event(payload, subject, findings_at(position))
             case _:
                 summary = summarize_event(payload, subject, changed=fields or ()) or "changed"
         if summary:

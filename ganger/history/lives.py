@@ -120,7 +120,7 @@ def _groups_beside(cluster: Cluster, composite: str, until: int) -> Iterator[Gro
         yield from _created_child_groups(log.events_of_type(f"{kind}Added", after=after, until=end))
     with cluster.lock:
         present = [*cluster.state.groups.values(), *cluster.state.composites.values()]
-    past = cluster.state_at(begin)
+    past = cluster.last_readable_state(begin)
     yield from (*present, *past.groups.values(), *past.composites.values())
 
 

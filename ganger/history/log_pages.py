@@ -8,6 +8,7 @@ import msgspec
 from ganger.domain.log.envelope import Writers, decode_line
 from ganger.domain.log.events import VERSIONS, Payload
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.history.gaps import damage_notes
 from ganger.store.chain import StoredEvent
 
 if TYPE_CHECKING:
@@ -48,11 +49,14 @@ class LogPage(msgspec.Struct, frozen=True):
     """The events, the oldest first unless the request asks for another order."""
     next: int | None
     """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
+    notes: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """What the answer lacks because the log is damaged. Left out if it lacks nothing."""
 
 
 def log_page_of(events: Iterable[StoredEvent]) -> LogPage:
     """Return all events as one page. Old payloads are upgraded to the current schema; hashes stay."""
-    return LogPage([LogItem(each.hash.hex(), _to_logged_event(each)) for each in events], None)
+    items = [LogItem(each.hash.hex(), _to_logged_event(each)) for each in events]
+    return LogPage(items, None, damage_notes() or msgspec.UNSET)
 
 
 def _to_logged_event(stored: StoredEvent) -> LoggedEvent:

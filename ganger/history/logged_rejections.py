@@ -34,6 +34,7 @@ from ganger.history.times.moments import Moment
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT
+from ganger.store.skipped_damage import skip_or_raise
 from ganger.worker.cluster import Cluster
 
 _VERDICT: Final = VerdictObserved.__name__
@@ -144,7 +145,11 @@ class RejectionReader:
             attempt = decode_attempt(stored)
             if attempt.outcome == "scheduled":
                 continue
-            findings, reasons = self._findings_and_reasons(attempt, stored.position)
+            try:
+                findings, reasons = self._findings_and_reasons(attempt, stored.position)
+            except DamagedEvent as damage:  # it repeats a damaged attempt
+                skip_or_raise(damage)
+                continue
             yield LoggedRejection(
                 position=stored.position,
                 at=stored.at,

@@ -34,6 +34,7 @@ from ganger.history.wait import (
     sum_capacity_usage,
 )
 from ganger.store.log import MAX_POSITION
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -78,9 +79,12 @@ def attempts_and_node_users_of(
     attempts = attempts_of(
         cluster, Ref.parse(f"{kind.name}/{key}"), after=since.position, until=until.position
     )
-    ended = cluster.state_at(until.position) if end is None else end
-    wait = _find_last_wait(cluster, kind, key, ended, since, attempts)
-    held = sorted(_node_uses_during_wait(cluster, wait, since, ended), key=lambda each: -each.pods.amount)
+    wait = None
+    held: list[_NodeUse] = []
+    with left_out_if_unreadable():
+        ended = cluster.state_at(until.position) if end is None else end
+        wait = _find_last_wait(cluster, kind, key, ended, since, attempts)
+        held = sorted(_node_uses_during_wait(cluster, wait, since, ended), key=lambda each: -each.pods.amount)
     shown = sorted(held[:MAX_NODE_USERS], key=lambda each: (each.pods.started, each.pods.subject))
     if job is not None:
         attempts = attempts_of(cluster, job, after=since.position, until=until.position)

@@ -37,7 +37,7 @@ def nominated_preemptor(cluster: Cluster, stop: Stop, until: int) -> str | None:
     """Return the only job that was nominated to the node of a preemption, whose Event can be missing."""
     first = max(cluster.log.position_before_start() + 1, stop.position - _NEAR_EVENTS)
     jobs = set()
-    for stored in cluster.log.events_at_positions(range(first, min(stop.position + _NEAR_EVENTS, until) + 1)):
+    for stored in cluster.log.search_positions(range(first, min(stop.position + _NEAR_EVENTS, until) + 1)):
         if stored.type == ev.PodNominated.__name__ and abs(stored.at - stop.at) <= LOG_DELAY_US:
             nomination = EVENT_READER.decode_event(stored.type, stored.line).payload
             if isinstance(nomination, ev.PodNominated) and nomination.node == stop.node:
@@ -53,7 +53,7 @@ def _subjects_named(cluster: Cluster, state: State, names: Sequence[str], positi
         return
     start = cluster.log.position_before_start()
     near = range(max(start + 1, position - _NEAR_EVENTS), min(position + _NEAR_EVENTS, state.position) + 1)
-    for stored in cluster.log.events_at_positions(near):
+    for stored in cluster.log.search_positions(near):
         if any(name.encode() in stored.line for name in names):
             match EVENT_READER.decode_event(stored.type, stored.line).payload:
                 case ev.VerdictObserved(uid=uid, subject=subject) if uid in names:
@@ -64,7 +64,9 @@ def _subjects_named(cluster: Cluster, state: State, names: Sequence[str], positi
                     yield f"{kind.partition('.')[0]}/{key}"
                 case _:
                     pass
-    yield from filter(None, map(_subjects_by_uid(cluster.state_at(max(start, position))).get, names))
+    yield from filter(
+        None, map(_subjects_by_uid(cluster.last_readable_state(max(start, position))).get, names)
+    )
 
 
 @once_per_state

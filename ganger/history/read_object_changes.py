@@ -178,7 +178,7 @@ class AdmissionDescriber:
                 return found
         for position in (stored.position, cluster.log.position_at(stored.at)):
             if position >= cluster.log.position_before_start() and (
-                found := _job_by_uid_in_state(cluster.state_at(position), uid)
+                found := _job_by_uid_in_state(cluster.last_readable_state(position), uid)
             ):
                 return found
         return None

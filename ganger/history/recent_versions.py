@@ -63,7 +63,7 @@ class RecentVersions:
             self.after = positions.start - 1
             self.until = positions.stop - 1
         start = log.head_before_start()
-        first_events = [] if start.position else log.events_at_positions([1])
+        first_events = [] if start.position else list(log.search_positions([1]))
         self.begins = max(self.since, first_events[0].at if first_events else start.at)
 
     def is_new(self, position: int, created_us: int) -> bool:

@@ -36,6 +36,7 @@ from ganger.history.selection import (
 )
 from ganger.history.times.moments import log_start_time
 from ganger.history.times.present import stopped_recorder_notes
+from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
 GROUPINGS: Final = ("reason", "namespace", "gang", "job", "cause", "stage")
@@ -129,6 +130,7 @@ def find_rejections(
     return count_rejections(cluster, wanted, by, paging, examiner)
 
 
+@skipping_damage()
 def list_rejections(
     cluster: Cluster, wanted: RejectionFilter, paging: Paging = WHOLE_LIST, examiner: Examiner | None = None
 ) -> RejectionPage:
@@ -168,6 +170,7 @@ def _with_causes(
             step = min(2 * step, _MOST_EXAMINED)
 
 
+@skipping_damage()
 def count_rejections(
     cluster: Cluster,
     wanted: RejectionFilter,

@@ -50,6 +50,7 @@ from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
 from ganger.history.times.moments import log_start_time
 from ganger.store.chain import StoredEvent
+from ganger.store.skipped_damage import skipped_events
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
@@ -103,9 +104,12 @@ def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
     """Return the stops of the newest job, group or Pod with this name, up to `state`. It may be deleted."""
     view = view_of_run(cluster, state, job)
     known = _stops_by_job(state)
-    if view.ref not in known:
-        known[view.ref] = _StopReader(cluster, state, view).read()
-    return known[view.ref]
+    stops = known.get(view.ref)
+    if stops is None:
+        stops = _StopReader(cluster, state, view).read()
+        if not skipped_events():  # other questions share the present State
+            known[view.ref] = stops
+    return stops
 
 
 def life_of_job(cluster: Cluster, state: State, job: Ref) -> tuple[JobLife, JobStops]:

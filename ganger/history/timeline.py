@@ -29,7 +29,9 @@ from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.node_users import NodesHeld, attempts_and_node_users_of
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.history.times.present import default_period_end, present_time, stopped_recorder_notes
+from ganger.store.errors import DamagedEvent
 from ganger.store.log import MAX_POSITION
+from ganger.store.skipped_damage import skip_or_raise, skipping_damage
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 from ganger.worker.past_totals import TotalsBetween
@@ -139,6 +141,7 @@ class _Span(NamedTuple):
     state: State | None
 
 
+@skipping_damage()
 def build_timeline(
     cluster: Cluster,
     since: Moment | None = None,
@@ -168,18 +171,18 @@ def build_timeline(
     step = choose_sample_interval(begin.now, end.now, points)
     times = _step_multiples_between(begin.now, end.now, step)
     totals = [*_position_and_totals_at_times(cluster, times, end, step), (end.position, span.totals)]
-    moments, notes = (
-        _build_timeline_samples([*times, end.now], totals),
-        gap_notes(cluster.log, begin.now, end.now),
-    )
+    moments = _build_timeline_samples([*times, end.now], totals)
+    story = None
+    if about is not None:
+        story = attempts_and_node_users_of(cluster, *about, begin, end, end=span.state, job=job)
+    notes = gap_notes(cluster.log, begin.now, end.now)
     if notes:
         notes.append("The counts of Pods and resources have the changes in a gap only from its end on.")
     notes += stopped_recorder_notes(cluster, end.now)
     answer = Timeline(step_seconds=step // SECOND, moments=tuple(moments), notes=tuple(notes))
-    if about is None:
+    if about is None or story is None:
         return answer
     kind, key = about
-    story = attempts_and_node_users_of(cluster, kind, key, begin, end, end=span.state, job=job)
     return replace(
         answer,
         object=f"{kind.name}/{key}",
@@ -274,7 +277,7 @@ def _resolve_time_range(cluster: Cluster, since: Moment | None, until: Moment | 
             )
             totals = totals_of(state)
     else:
-        past = cluster.state_at(until.position)
+        past = cluster.last_readable_state(until.position)
         end, totals = until, totals_of(past)
     begins = log_start_time(cluster.log) or 0
     begin = Moment(0, end.now - DAY) if since is None else since
@@ -361,9 +364,22 @@ class _TotalsReplayer:
         self.new: list[TotalsBetween] = []
 
     def totals_at(self, time: int) -> TotalsBetween:
-        """Return the cluster's resource totals at `time`, which must not decrease between calls."""
+        """Return the cluster's resource totals at `time`, which must not decrease between calls.
+
+        An unreadable span counts like a gap of a record: it has the totals from just before the damage.
+        """
         if self._last is not None and time < self._last.next_at:
             return self._last
+        try:
+            return self._replay_until(time)
+        except DamagedEvent as damage:
+            skip_or_raise(damage)
+            state = self._state = self._cluster.state_at(damage.position - 1)
+            next_at = time if damage.span is None else damage.span.before_us
+            self._last = TotalsBetween(state.position, state.at, next_at, totals_of(state))
+            return self._last
+
+    def _replay_until(self, time: int) -> TotalsBetween:
         cluster, log = self._cluster, self._cluster.log
         position = log.position_at(time)
         state = self._state

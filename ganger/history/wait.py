@@ -325,7 +325,7 @@ def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[l
             if len(entities) >= MAX_STARTS:
                 break
     starts = []
-    for stored in log.events_at_positions(list(entities)):
+    for stored in log.search_positions(list(entities)):
         bound = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(bound, PodBound | PodAssumed):
             starts.append(_Candidate(entities[stored.position], bound))

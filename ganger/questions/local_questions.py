@@ -11,6 +11,7 @@ from ganger.questions.moments import parse_moment_option, parse_time_option, res
 from ganger.questions.named_objects import Purpose, ResolvedName, resolve_history_target, resolve_name
 from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
+from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -37,7 +38,7 @@ _HINT_SEARCH_S = 2.0
 class LocalQuestions:
     """Answers questions from a cluster in this process. Raises NotFound, Expired and usage errors.
 
-    `at` is a moment as the user wrote it, or None for now.
+    `at` is a moment as the user wrote it, or None for now. Each answer names the damage that it has skipped.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -47,6 +48,7 @@ class LocalQuestions:
     def source(self) -> Cluster:
         return self.cluster
 
+    @skipping_damage()
     def why(
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> "tuple[Explanation, bool]":
@@ -65,6 +67,7 @@ class LocalQuestions:
         key = asked.ref.key
         return why(cluster, kind, key, position=position, now=now, level=level, budget=budget), False
 
+    @skipping_damage()
     def reproduce(
         self, target: NameQuery, *, at: str | None, redact: bool, deadline: float | None
     ) -> "Reproduction":
@@ -94,6 +97,7 @@ class LocalQuestions:
     def _reproduce_at(
         self, moment: "Moment", asked: ResolvedName, *, redact: bool, deadline: float | None
     ) -> "Reproduction":
+        from ganger.history.gaps import asking_about_moment, damage_notes
         from ganger.reproduce.redacting import open_redacted
         from ganger.reproduce.reproduce import reproduce, require_pod_or_group
 
@@ -103,7 +107,7 @@ class LocalQuestions:
         job = asked.ref
         if asked.job is None:
             job = require_pod_or_group(state, asked.stored_object.kind, job.key)
-        with ExitStack() as opened:
+        with asking_about_moment(cluster), ExitStack() as opened:
             culprits = None
             if redact:
                 cluster, job, culprits = opened.enter_context(open_redacted(cluster, state, now, job))
@@ -113,10 +117,12 @@ class LocalQuestions:
             def show_progress(trials: int, objects: int) -> None:
                 bar(trials, title=f"reducing: {objects} objects left; trials")
 
-            return reproduce(
+            found = reproduce(
                 cluster, state, now, job, culprits=culprits, deadline=deadline, on_progress=show_progress
             )
+            return replace(found, notes=(*found.notes, *damage_notes()))
 
+    @skipping_damage()
     def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
         """The jobs that have not started, in `namespace` or in all."""
         from ganger.why.waiting.overview import unstarted_jobs_overview
@@ -131,6 +137,7 @@ class LocalQuestions:
         jobs = unstarted_jobs_overview(self.cluster, moment, None, within_s=_HINT_SEARCH_S)
         return [each.job.namespace for each in jobs.items]
 
+    @skipping_damage()
     def queue(self, *, at: str | None, wide: bool) -> "QueueListing":
         from ganger.why.waiting.queue import queue_listing_of
 
@@ -140,6 +147,7 @@ class LocalQuestions:
             return queue_listing_of(cluster, cluster.state, present_time(cluster), wide=wide)
         return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
+    @skipping_damage()
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
         """Return the tree of quota queues, or only the part related to `queue`."""
         from ganger.why.quota.tree import build_quota_listing, filter_listing
@@ -151,6 +159,7 @@ class LocalQuestions:
             found = build_quota_listing(cluster, cluster.state_at(moment.position), moment.now)
         return filter_listing(found, queue=queue)
 
+    @skipping_damage()
     def report(self, period: PeriodQuery, *, by: "GroupBy", namespace: str | None) -> "Report":
         from ganger.report.projection import build_projection
         from ganger.report.report import build_report
@@ -165,6 +174,7 @@ class LocalQuestions:
             rows, since=since, until=until, by=by, is_shown=lambda each: namespace in (None, each)
         )
 
+    @skipping_damage()
     def changes(
         self, period: PeriodQuery, *, position: int | None, with_harmless: bool, deadline: float | None
     ) -> "Changes":
@@ -186,9 +196,10 @@ class LocalQuestions:
             )
 
     def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[HistoryEntry]":
-        """Return the history entries of `target`, oldest first."""
+        """Return the history entries of `target`, oldest first. They are read, and can fail, on demand."""
         return self._history_excerpt_for(target, period).history_entries()
 
+    @skipping_damage()
     def events(self, target: NameQuery, period: PeriodQuery, types: Sequence[str] = ()) -> "LogPage":
         """Return the raw log events of `target`; with `types`, only events of those types."""
         from ganger.history.log_pages import log_page_of
@@ -196,6 +207,7 @@ class LocalQuestions:
         found = self._history_excerpt_for(target, period).events()
         return log_page_of(each for each in found if not types or each.type in types)
 
+    @skipping_damage()
     def story(
         self,
         target: NameQuery,
@@ -212,6 +224,7 @@ class LocalQuestions:
         excerpt = self._history_excerpt_for(target, period)
         return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
+    @skipping_damage()
     def rejections(
         self,
         target: NameQuery | None,
@@ -236,6 +249,7 @@ class LocalQuestions:
             examiner = WaitExaminer(self.cluster, deadline)
         return find_rejections(self.cluster, wanted, by=by, paging=paging, examiner=examiner)
 
+    @skipping_damage()
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
         """Simulate the changes and return their effects. Writes to the store only with `--save`."""
         from ganger.history.times.moments import parse_duration_us

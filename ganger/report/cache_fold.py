@@ -7,7 +7,7 @@ save stays in its memory.
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -22,10 +22,11 @@ from ganger.history.times.moments import log_start_time
 from ganger.report.finished_jobs import RoundTimeSums, wait_of_finished_job
 from ganger.report.rows import CapacityStep, JobRow
 from ganger.report.tracker import JobTracker
-from ganger.store.errors import StoreError
+from ganger.store.errors import DamagedEvent, StoreError
 from ganger.store.log import EventLog
 from ganger.store.report_cache import CachedReport, JobBlock, ReportCache, pack_block, unpack_block
 from ganger.store.retention.pruning import OLD_SPACING, RECENT_EVENTS
+from ganger.store.skipped_damage import keeping_skips_in, skip_or_raise
 from ganger.store.snapshots import Snapshots
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import snapshot_interval
@@ -72,10 +73,12 @@ class CacheFold:
         self._saves_jobs = True
         self.unsaved: dict[JobBlock, bytes] = {}
         self._open_jobs: list[JobRow] | None = None
+        self.skipped: dict[int, DamagedEvent] = {}
+        """The damage that the results lack. Such results are never saved."""
         if saved is None:
             self.blocks: list[JobBlock] = []
             self.results = FoldResults()
-            self.tracker = JobTracker(cluster, cluster.state_at(cache.begins))
+            self.tracker = self._first_tracker(cluster)
             self.results.sums.log_start = self.tracker.state.at
             if cuts_off_jobs(self.tracker.state):
                 self.results.cut_at = self.tracker.state.at
@@ -83,6 +86,14 @@ class CacheFold:
             self.results, tracked = split_checkpoint(saved.body)
             self.blocks = list(saved.blocks)
             self.tracker = JobTracker(cluster, cluster.state_at(saved.position), tracked)
+
+    def _first_tracker(self, cluster: Cluster) -> JobTracker:
+        begins = self.cache.begins
+        try:
+            return JobTracker(cluster, cluster.state_at(begins))
+        except DamagedEvent as damage:  # in a manifest from before a prune
+            with keeping_skips_in(self.skipped):
+                return cluster.resume_after(damage, partial(JobTracker, cluster), begins)
 
     @classmethod
     def resume(cls, cluster: Cluster) -> "CacheFold":
@@ -94,9 +105,15 @@ class CacheFold:
             fold = cls(cluster, cache)
             fold._stop_saving(cluster, f"the cache of reports was not read: {error}")
             return fold
-        with suppress(msgspec.DecodeError):
+        try:
             return cls(cluster, cache, saved)
-        return cls(cluster, cache)
+        except msgspec.DecodeError:
+            return cls(cluster, cache)
+        except DamagedEvent as damage:  # the checkpoint is in an unreadable span, and stays for a repair
+            skip_or_raise(damage)
+            fold = cls(cluster, cache)
+            fold.may_save = False
+            return fold
 
     def refill_snapshots_and_samples(
         self, cluster: Cluster, stop: Callable[[], bool], progress: Callable[[int, int], None]
@@ -146,6 +163,20 @@ class CacheFold:
                 return False
         return True
 
+    def advance_around_damage(self, cluster: Cluster, stop: Callable[[], bool]) -> bool:
+        """Do as `advance`, but skip each unreadable span. Call it while `keeping_skips_in(self.skipped)`.
+
+        Raises DamagedEvent if the present state rests on the damage.
+        """
+        while True:
+            try:
+                return self.advance(cluster, stop)
+            except DamagedEvent as damage:
+                tracker = cluster.resume_after(damage, partial(JobTracker, cluster), self.position)
+                tracker.take_over_from(self.tracker)
+                self.tracker = tracker
+                self._collect_closed_rows()
+
     def open_jobs(self) -> list[JobRow]:
         if self._open_jobs is None:
             self._open_jobs = jobs_from(self.results.cut_at, self.tracker.rows_of_open_jobs())
@@ -177,6 +208,10 @@ class CacheFold:
             cluster.past_totals.save_samples(samples)
             results.sample_count += sum(each.position > self.cache.begins for each in samples)
             results.last_sample_position = samples[-1].position
+        self._collect_closed_rows()
+
+    def _collect_closed_rows(self) -> None:
+        results = self.results
         closed, capacity = self.tracker.pop_closed_rows()
         if not self._saves_jobs:
             return
@@ -196,7 +231,7 @@ class CacheFold:
         self.unsaved[block] = body
 
     def _save_checkpoint(self, cluster: Cluster) -> None:
-        if not (self.may_save and self._saves_jobs):
+        if self.skipped or not (self.may_save and self._saves_jobs):
             return
         try:
             self.cache.save(self.checkpoint(), self.unsaved)

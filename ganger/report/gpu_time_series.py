@@ -18,10 +18,12 @@ from msgspec.structs import replace
 from ganger.domain.gpus.cards import CARD, Gpus, to_card_count
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import guessed_gpu_shares_note
+from ganger.history.gaps import damage_notes
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
 from ganger.report.finished_jobs import JobSums, Series
 from ganger.report.projection import estimate_projection_cost, sum_jobs_at_times
 from ganger.report.rows import GpuPeriod, Projection, capacity_periods, capacity_steps_with_periods
+from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
 MAX_PROJECTION_COST: Final = 10_000
@@ -40,12 +42,14 @@ class MomentsWithGpus(NamedTuple):
     guessed: str
 
 
+@skipping_damage()
 def add_gpu_counts_to_timeline(cluster: Cluster, timeline: Timeline, *, is_asked: bool = False) -> Timeline:
     """Return the timeline with GPU counts at each point, or with a note if counting is too slow."""
     counted = add_gpu_counts_to_moments(cluster, timeline.moments, is_asked=is_asked)
     if counted is None:
         return replace(timeline, notes=(*timeline.notes, NOT_COUNTED_NOTE))
     notes = (*timeline.notes, counted.guessed) if counted.guessed else timeline.notes
+    notes = tuple(dict.fromkeys((*notes, *damage_notes())))
     return replace(timeline, moments=tuple(counted.moments), notes=notes)
 
 

@@ -35,9 +35,9 @@ from ganger.report.cache_fold import (
 from ganger.report.finished_jobs import JobSums, ReadBlock, RoundTimeSums
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import JobTracker
-from ganger.store.errors import StoreError
+from ganger.store.errors import DamagedEvent, StoreError
 from ganger.store.report_cache import BlockLost, JobBlock
-from ganger.store.skipped_damage import skipping_damage
+from ganger.store.skipped_damage import keeping_skips_in, skipped_events, skipping_damage
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -81,6 +81,7 @@ class ProjectionStopped(Exception):
     """Raised if building a report's rows was stopped. The next build goes on from a saved cache."""
 
 
+@skipping_damage()
 def build_projection(
     cluster: Cluster,
     since: int | None = None,
@@ -93,7 +94,7 @@ def build_projection(
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
     Raises ProjectionStopped if `stop` returns True before it has all rows. `now` is the `present_time`, if
-    the request has read it already.
+    the request has read it already. A damaged span of the log counts like a gap, and a note names it.
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
@@ -132,13 +133,13 @@ def build_projection(
         observed is not None and not cluster.state.node_records and find_unread_nodes(cluster, cluster.state)
     )
     notes += gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
-    with skipping_damage():  # the notes name what is skipped
-        gaps = [each.gap for each in gaps_between(log, begin if since is None else since, end - SECOND)]
+    gaps = [each.gap for each in gaps_between(log, begin if since is None else since, end - SECOND)]
     return Projection(
         *(begin, end, jobs, capacity, tuple(notes)),
         knows_free_gpus=not (lacks_pods or lacks_nodes),
         is_snapshot=is_list,
         has_lost_pods=any(map(has_lost_pods, gaps)),
+        has_skipped_damage=bool(skipped_events()),
     )
 
 
@@ -155,7 +156,8 @@ def sum_jobs_at_times(
         end = cluster.log.head().at
         memory = _FOLDS[cluster]
         stored = RoundTimeSums() if memory.fold is None else memory.fold.results.sums
-        past = memory.sums_at(tuple(time for time in times if time < end))
+        past_times = tuple(time for time in times if time < end)
+        past = JobSums(past_times) if skipped_events() else memory.sums_at(past_times)
         left = list(past.add_blocks(blocks, read, stored, over_by=end))
         sums.copy_sums_of(past)
         return left
@@ -193,13 +195,15 @@ def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]
         if stop():
             raise ProjectionStopped
     try:
+        _forget_fold_after_repair(cluster, memory)
         is_damaged = False
         while True:
             cache = report_cache_of(cluster.log)
             try:
                 fold = CacheFold(cluster, cache) if is_damaged else _furthest_fold(cluster, memory.fold)
-                _advance_and_remember(cluster, fold, memory, stop)
-                return _rows_of_fold(fold, since, stop, pick)
+                with keeping_skips_in(fold.skipped):
+                    _advance_and_remember(cluster, fold, memory, stop)
+                    return _rows_of_fold(fold, since, stop, pick)
             except Expired:
                 if cluster.log.position_before_start() == cache.begins:  # else it was pruned meanwhile
                     raise
@@ -207,6 +211,16 @@ def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]
                 is_damaged = cluster.log.position_before_start() == cache.begins
     finally:
         memory.lock.release()
+
+
+def _forget_fold_after_repair(cluster: Cluster, memory: _FoldInMemory) -> None:
+    """Drop what is in memory if it lacks an event that has since been repaired, or pruned."""
+    if memory.fold is None or not memory.fold.skipped:
+        return
+    skipped = memory.fold.skipped.keys()
+    found = cluster.log.scan_positions(sorted(skipped))
+    if {each.position for each in found if isinstance(each, DamagedEvent)} != skipped:
+        memory.fold = None
 
 
 def _furthest_fold(cluster: Cluster, remembered: CacheFold | None) -> CacheFold:
@@ -220,7 +234,7 @@ def _furthest_fold(cluster: Cluster, remembered: CacheFold | None) -> CacheFold:
     with suppress(StoreError):  # `resume` has left a note
         cache = remembered.cache
         is_behind = cache.position() > remembered.position + _RESUME_EVENTS and cache.load() is not None
-        must_save_again = remembered.may_save and cache.load() is None
+        must_save_again = remembered.may_save and not remembered.skipped and cache.load() is None
         if is_behind or must_save_again:
             return CacheFold.resume(cluster)
     return remembered
@@ -230,7 +244,7 @@ def _advance_and_remember(
     cluster: Cluster, fold: CacheFold, memory: _FoldInMemory, stop: Callable[[], bool]
 ) -> None:
     memory.fold = None  # an error leaves it half changed
-    is_complete = fold.advance(cluster, stop)
+    is_complete = fold.advance_around_damage(cluster, stop)
     if sum(map(len, fold.unsaved.values())) <= MAX_UNSAVED_BYTES:
         memory.fold = fold
     if not is_complete:

@@ -116,7 +116,8 @@ def build_report(
     notes = [*_window_coverage_notes(projection, since, until, older), *projection.notes]
     notes += _inexact_gpu_hours_notes((job for job in shown if first <= job.created < last), unknown)
     if without_past and (by == "job" or total.without_past or before_unknown_start):
-        before = "" if projection.is_snapshot else f" before {rfc3339(projection.begin)}"
+        is_cut_at_begin = not (projection.is_snapshot or projection.has_skipped_damage)
+        before = f" before {rfc3339(projection.begin)}" if is_cut_at_begin else ""
         notes.append(
             f"The past of {count_noun(without_past, 'job')}{before} is missing, "
             'so a first start can be unknown, and some figures are only "at least" (>=).'
@@ -136,7 +137,7 @@ def build_report(
         ),
         notes=tuple(notes),
         knows_free_gpus=projection.knows_free_gpus,
-        stops_at_least=projection.is_snapshot or projection.has_lost_pods,
+        stops_at_least=projection.is_snapshot or projection.has_lost_pods or projection.has_skipped_damage,
         stops_in_window=_stops_in_window(shown, first, last, projection.end),
         allocated_before_start_at_least=before_unknown_start > 0,
     )

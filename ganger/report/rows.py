@@ -197,6 +197,7 @@ class Projection(NamedTuple):
     knows_free_gpus: bool = True
     is_snapshot: bool = False
     has_lost_pods: bool = False
+    has_skipped_damage: bool = False
 
 
 def capacity_steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[CapacityStep, GpuPeriod]]:

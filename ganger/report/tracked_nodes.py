@@ -79,6 +79,14 @@ class TrackedNodes:
             )
         return changed
 
+    def continue_from(self, earlier: NodeSteps, at: int) -> None:
+        """Let the present nodes replace those of an `earlier` State at the time `at`, and not from time 0."""
+        kept = self.kept
+        kept.in_first_list = False
+        kept.latest = {node: [replace(steps[-1], at=at)] for node, steps in kept.latest.items()}
+        removed = [CapacityStep(at, 0, node) for node in earlier.latest if node not in kept.latest]
+        kept.steps = [*earlier.steps, *removed, *(step for steps in kept.latest.values() for step in steps)]
+
     def track_selected_labels(self, needs: Iterable[GpuNeed]) -> None:
         """Start recording the node labels that these GPU needs select by. Other labels are not stored."""
         kept = self.kept

@@ -30,6 +30,7 @@ from ganger.history.gaps import has_lost_pods
 from ganger.report.job_index import JobIndex, OpenJobs
 from ganger.report.job_stops import with_stops
 from ganger.report.rows import CapacityStep, JobRow, MissingPast
+from ganger.report.rows_across_damage import join_rows, row_ended_in_span
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_parts import TrackedParts
@@ -96,6 +97,8 @@ class JobTracker:
         self._notes = self._handlers_by_type()
         self._signs = TrackedSigns(cluster, state, self._filing, self.follower)
         self._counts_stops = counts_stops
+        self._rows_before_span: dict[tuple[str, str], tuple[JobRow, int]] = {}
+        """By subject and uid, the row of a job before an unreadable span, and the time of the span's end."""
         if saved is None and state.position:
             kept.begins = state.at
             self._load_initial_state(cluster)
@@ -118,6 +121,25 @@ class JobTracker:
                 job.recompute_stage_and_demand(self.follower.seen.at)
         return list(map(self._build_row, copies))
 
+    def take_over_from(self, earlier: "JobTracker") -> None:
+        """Continue the rows of a tracker that damage has stopped. This tracker must be new.
+
+        Afterwards it must not be saved as a checkpoint, which would lack these rows.
+        """
+        at = self.state.at
+        rows = {row.id: row for row in earlier.rows_of_open_jobs()}
+        before = {(job.subject, job.uid): rows[job.id] for job in earlier._filing.jobs if job.id in rows}
+        old_uids = _uids_in(earlier.state) - {job.uid for job in earlier._filing.jobs}
+        for job in list(self._filing.jobs):
+            if (row := before.pop((job.subject, job.uid), None)) is not None:
+                self._rows_before_span[job.subject, job.uid] = row, at
+            elif job.uid and job.uid in old_uids:  # its row is closed, but its objects still exist
+                self._filing.remove_job(job)
+                self._kept.open.unsettled.pop(job.id, None)
+        self._kept.closed = [*earlier._kept.closed, *(row_ended_in_span(row, at) for row in before.values())]
+        if earlier._kept.nodes.latest:
+            self._nodes.continue_from(earlier._kept.nodes, at)
+
     def row_id_of(self, record: Pod | Group) -> str | None:
         """Return the report row id of a Pod's or group's job; None if that job is no longer tracked."""
         job = self._filing.job_of.get(record.subject)
@@ -127,6 +149,13 @@ class JobTracker:
         return msgspec.json.encode(self._kept)
 
     def _build_row(self, job: TrackedJob) -> JobRow:
+        row = self._build_own_row(job)
+        if (earlier := self._rows_before_span.get((job.subject, job.uid))) is None:
+            return row
+        before, span_end = earlier
+        return join_rows(before, row, span_end)
+
+    def _build_own_row(self, job: TrackedJob) -> JobRow:
         state, queue, namespace = self.state, job.queue, job.subject.split("/")[1]
         if not queue and job.local_queue:
             key = f"{namespace}/{job.local_queue}"
@@ -258,6 +287,7 @@ class JobTracker:
             self._place_strays([job])
         if job.counts_in_report:
             self._kept.closed.append(self._build_row(job))
+        self._rows_before_span.pop((job.subject, job.uid), None)
         self._filing.remove_job(job)
 
     def _has_ended_for_good(self, job: TrackedJob) -> bool:
@@ -338,3 +368,8 @@ class JobTracker:
         changed = self._nodes.record_capacity(nodes, seen.at, is_late=is_late)
         if in_use := {node for node in changed if self.state.nodes.pods(node)}:
             self._pods.recount_gpus_on_nodes(in_use)
+
+
+def _uids_in(state: State) -> set[str]:
+    records = (state.pods, state.groups, state.composites, *state.read_objects.values())
+    return {each.uid for by_key in records for each in by_key.values()}

@@ -7,6 +7,7 @@ also stops if its client leaves, unless the copy is to be saved.
 """
 
 import time
+from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import count, zip_longest
 from typing import Any, Final
@@ -31,8 +32,9 @@ from ganger.history.times import moments
 from ganger.history.times.present import present_time
 from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.store.chain import LogHead
-from ganger.store.errors import StreamNotEmpty
+from ganger.store.errors import DamagedEvent, StreamNotEmpty
 from ganger.store.log import EventLog
+from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise, skipped_events, skipping_damage
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,
@@ -73,6 +75,9 @@ from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
 DEADLINE_S = 30.0
 """The default time limit."""
+
+_MOST_REPEATED_EVENTS: Final = 200_000
+"""No simulation repeats more events of the log within the default deadline."""
 
 _MOST_WAITING: Final = 5
 _MOST_SEARCHES: Final = 5
@@ -128,7 +133,9 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     until: str
     """The simulated time at which it ends, in RFC 3339."""
     complete: bool
-    """False if the deadline stopped the simulation."""
+    """False if the deadline or a damaged event stopped the simulation."""
+    damaged_at: int | UnsetType = UNSET
+    """The position of the damaged event before which the simulation ends. Left out if there is none."""
     changes: tuple[str, ...]
     """What the change does to each object, in words."""
     recorded: ComparedWithLog | None
@@ -184,6 +191,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
         return not (is_affected or any(gang.affected for gang in self.held))
 
 
+@skipping_damage()
 def whatif(
     parent: Cluster,
     change: Change,
@@ -228,6 +236,11 @@ def whatif(
     if save is not None:
         _validate_new_stream_name(parent, save)
     moment = _moment_of_fork(parent, head := parent.log.head(), at)
+    damage = _first_damage_after(parent, moment, span_us)
+    if damage is not None:  # the later requests cannot be repeated, so the simulation ends there
+        skip_or_raise(damage)
+        head = LogHead(damage.position - 1, b"", parent.state_at(damage.position - 1).at)
+        span_us = max(head.at - moment.now, 0)
     without, changed = forks = create_forks(parent, moment, 2, head=head.position)
     for fork in forks:
         count_succeeded_members(fork)
@@ -260,7 +273,7 @@ def whatif(
         complete = _run_forks_with_drain(
             forks, drain, stop, is_past_deadline, attempt_schedule_of(parent, moment.position, head.position)
         )
-        recorded = _compare_with_log(parent, forks, stop)
+        recorded = _compare_with_log(parent, forks, stop, head.position)
     complete = complete and _run_forks_with_drain(forks, drain, until, is_past_deadline)
     drained = drain.outcome(is_final=complete and until is None) if nodes.drain else None
     compared = sorted(
@@ -285,7 +298,8 @@ def whatif(
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
-        complete=complete,
+        complete=complete and damage is None,
+        damaged_at=UNSET if damage is None else damage.position,
         changes=tuple(_describe_request_outcome(outcome) for outcome in outcomes),
         recorded=recorded,
         compared=len(compared),
@@ -321,6 +335,8 @@ def whatif(
     ends = min(ends, time.monotonic() + deadline_s * _SHARE_FOR_NEXT_RUNS)
     blocked, untested = runs_blocked_by_change(parent, moment, forks, outcomes, is_past_deadline)
     answer = replace(answer, submitted=submitted, next_runs=blocked, untested_next_runs=untested)
+    if skipped_events():
+        answer = replace(answer, not_watched=describe_gaps_at(parent, start))
     return mark_uncertain_starts_unknown(answer)
 
 
@@ -436,7 +452,21 @@ def _moment_of_fork(parent: Cluster, head: LogHead, at: moments.Moment | None) -
     moment = at or moments.Moment(head.position, max(present_time(parent), head.at))
     if moment.position > head.position:
         raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
-    return moment._replace(position=batch_boundary_after(parent.log, moment.position))
+    with left_out_if_unreadable():
+        return moment._replace(position=batch_boundary_after(parent.log, moment.position))
+    return moment
+
+
+def _first_damage_after(parent: Cluster, moment: moments.Moment, span_us: int | None) -> DamagedEvent | None:
+    """Return the first damage among the events that a simulation from `moment` on has to repeat."""
+    last = moment.position + _MOST_REPEATED_EVENTS
+    if span_us is not None:
+        last = min(last, parent.log.position_at(moment.now + span_us))
+    try:
+        deque(parent.log.read(moment.position, last), maxlen=0)
+    except DamagedEvent as damage:
+        return parent.with_unreadable_span(damage)
+    return None
 
 
 def _run_forks_with_drain(
@@ -493,10 +523,10 @@ def _describe_request_outcome(outcome: RequestOutcome) -> str:
     return f"{outcome.kind.name}{f'/{outcome.key}' if outcome.key else ''} {outcome.change}"
 
 
-def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int) -> ComparedWithLog:
-    """Compare the unchanged fork with the log of `parent` at the time `stop`."""
+def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int, last: int) -> ComparedWithLog:
+    """Compare the unchanged fork with the log of `parent` at the time `stop`, up to the position `last`."""
     without, changed = forks
-    position = parent.log.position_at(stop)
+    position = min(parent.log.position_at(stop), last)
     log = parent.state_at(position)
     return ComparedWithLog(
         until=LogMoment(position=position, time=rfc3339_micro(stop)),

@@ -5,6 +5,8 @@ from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
+from ganger.store.skipped_damage import skipped_events
+
 Value = TypeVar("Value")
 
 
@@ -23,6 +25,9 @@ class BoundedStore(Generic[Value]):
             return self._oldest_first.get(key)
 
     def put(self, key: Hashable, value: Value) -> None:
+        """Keep `value`, unless the running question has skipped damage, on which the value may rest."""
+        if skipped_events():
+            return
         with self._lock:
             if key in self._oldest_first:
                 self._size -= self._size_of(self._oldest_first.pop(key))

@@ -16,12 +16,12 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLO
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.history.gaps import add_gaps_to_not_found, describe_gaps_at
+from ganger.history.gaps import add_gaps_to_not_found, asking_about_moment, describe_gaps_at
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
 from ganger.history.stops import stops_of_job
 from ganger.history.times.present import present_time
 from ganger.history.wait import summarize_wait
-from ganger.store.skipped_damage import skipping_damage
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
@@ -31,6 +31,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.explaining.analysis import Analysis
 from ganger.why.next_steps.adding import with_next_steps, with_waiting_advice
 from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedies
@@ -70,7 +71,7 @@ def why(
         return level > 1 or (waits and budget is not None)
 
     with (
-        skipping_damage(),
+        asking_about_moment(cluster),
         _state_and_time_to_answer(cluster, position, now, is_slow_to_answer) as (state, at),
     ):
         concluded = _object_conclusions(PastCluster(cluster, state, at), kind, key, level, budget)
@@ -92,7 +93,7 @@ def why_job(
     The other arguments are those of `why`.
     """
     with (
-        skipping_damage(),
+        asking_about_moment(cluster),
         _state_and_time_to_answer(cluster, position, now, lambda state: True) as (state, at),
     ):
         return _build_explanation(
@@ -177,8 +178,12 @@ def job_conclusions(case: Case, budget: _Budget) -> Conclusions:
     began = None if deleted is None else first_job_deletion_event(cluster.log, case.ref, case.state.position)
     if deleted is None or began is None or began.position <= cluster.log.position_before_start():
         return now
-    before = _run_checks(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
-    before = _without_own_reservations(before)
+    before = None
+    with left_out_if_unreadable():
+        state = cluster.state_at(began.position - 1)
+        before = _without_own_reservations(_run_checks(Case(cluster, state, began.at, case.ref, case.level)))
+    if before is None:
+        return now
     now = replace(now, findings=(*(each for each in before.findings if each.is_blocking), deleted))
     if case.record is not None:
         return now
@@ -214,8 +219,15 @@ def _object_conclusions(
 def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
     """Return the conclusions about a deleted Pod or group, with the findings of its last wait."""
     analysis, last = past.analyze_absent_object(kind, key)
-    if last is None:
-        return Conclusions.from_analysis(analysis)
+    if last is not None:
+        with left_out_if_unreadable():
+            return _with_last_wait(analysis, past, last, kind, key, level)
+    return Conclusions.from_analysis(analysis)
+
+
+def _with_last_wait(
+    analysis: Analysis, past: PastCluster, last: PastCluster, kind: Kind, key: str, level: int
+) -> Conclusions:
     before = _without_own_reservations(_last_wait_conclusions(last, kind, key, level))
     note = phrase(analysis.note)
     if kind is not POD and any(each.stage in _STAGES_ON_NODE for each in before.findings):

@@ -4,9 +4,10 @@ The State is changed in place. If a fold or a commit fails, the State can be ahe
 dropped, and computed again from a snapshot and the log when it is next read. Snapshots are saved here, too.
 """
 
+from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.log.events import Event
@@ -14,10 +15,11 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.store.chain import LogHead
-from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack
+from ganger.store.chain import LogHead, StoredEvent
+from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack, UnreadableSpan
 from ganger.store.fair_lock import FairLock
 from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
+from ganger.store.skipped_damage import skip_or_raise, skipped_events
 from ganger.worker.clocks import Clock
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
 
@@ -40,6 +42,8 @@ then takes a fraction of a second."""
 
 WAYPOINT_EVERY = 1_000
 """Events between the snapshots that are saved when a past state is read, so that the next read is faster."""
+
+_T = TypeVar("_T")
 
 
 class FoldedLog:
@@ -185,19 +189,88 @@ class FoldedLog:
             self.refresh()
 
     def state_at(self, position: int) -> State:
-        """A new State for `position`. Raises Expired if the log does not contain it."""
+        """A new State for `position`. Raises Expired if the log does not contain it.
+
+        Raises DamagedEvent, with its span, if such an event follows the last snapshot up to `position`.
+        """
         head, begins = self.log.head().position, self.log.position_before_start()
         if position > head:
             raise Expired(f"position {position} is in the future: the log ends at {head}")
         if position < begins:
             raise before_log_start_error(position, begins)
-        return self._fold_from_snapshot(position)
+        for known in skipped_events().values():
+            if known.span is not None and known.span.after < position < known.span.before:
+                raise known.with_span(known.span)  # a question can ask for thousands of such States
+        try:
+            return self._fold_from_snapshot(position)
+        except DamagedEvent as damage:
+            raise self.with_unreadable_span(damage) from None
+
+    def last_readable_state(self, position: int) -> State:
+        """Return the State at `position`, or else skip the damage and return the State just before that."""
+        try:
+            return self.state_at(position)
+        except DamagedEvent as damage:
+            if damage.position <= self.log.position_before_start():
+                raise
+            skip_or_raise(damage)
+            return self.state_at(damage.position - 1)
 
     def advance_state(self, state: State, position: int) -> State:
         """Fold the caller's past `state` up to `position`, or load a new State if that is faster."""
         if position - state.position > 2 * snapshot_interval(state):
             return self.state_at(position)
-        return fold(state, self.read_events(state.position, position))
+        try:
+            return fold(state, self.read_events(state.position, position))
+        except DamagedEvent:  # a snapshot may lie between the damage and `position`
+            return self.state_at(position)
+
+    def resume_after(self, damage: DamagedEvent, start: Callable[[State], _T], reached: int) -> _T:
+        """Skip the damage that has stopped a fold at the position `reached`, and `start` at a later State.
+
+        Raises DamagedEvent outside of `skipping_damage`, and if the present state rests on the damage.
+        """
+        while True:
+            skip_or_raise(damage)
+            damage = self.with_unreadable_span(damage, also_manifest=True)
+            if damage.next_readable_position <= reached or damage.span is None:
+                raise damage
+            skip_or_raise(damage)
+            reached = damage.span.before
+            try:
+                return start(self.state_at(reached))
+            except DamagedEvent as further:
+                damage = further
+
+    def with_unreadable_span(self, damage: DamagedEvent, *, also_manifest: bool = False) -> DamagedEvent:
+        """Return `damage` with the span from its event to the next snapshot; without one if there is none.
+
+        With `also_manifest`, the span lasts until a snapshot that does not refer to the event any more.
+        """
+        if self._snapshots is None:
+            return damage
+        snapshots = self._snapshots
+        later = sorted(each for each in snapshots.positions() if each >= damage.position)
+
+        def is_independent(position: int) -> bool:
+            return damage.position not in self._load_snapshot_up_to(position).needed_positions()
+
+        first = bisect_left(later, True, key=is_independent) if also_manifest else 0
+        end = next((each for each in later[first:] if snapshots.read_body_or_fault(each)[0]), None)
+        if end is None and also_manifest and damage.position not in self._positions_of_present_facts():
+            end = self.position
+        if end is None:
+            return damage
+        start = self.log.head_before_start()
+        after = max(damage.position - 1, start.position)
+        earlier = self.log.scan_positions([after]) if after > start.position else []
+        after_us = next((each.at for each in earlier if isinstance(each, StoredEvent)), start.at)
+        following = (each.at for each in self.log.scan(end - 1) if isinstance(each, StoredEvent))
+        return damage.with_span(UnreadableSpan(after, after_us, end, next(following, self.log.head().at)))
+
+    def _positions_of_present_facts(self) -> Collection[int]:
+        with self.lock:
+            return set(self.state.needed_positions())
 
     def event(self, position: int) -> Event:
         """The event at `position`. Raises Expired if there is none."""

@@ -133,7 +133,7 @@ def test_damage_after_the_newest_snapshot_stops_the_start(cluster, store):
 @pytest.mark.parametrize(
     ("command", "position"),
     [
-        *((command, 3) for command in ("db backup file", "log verify", "history pod/gone1")),
+        *((command, 3) for command in ("db backup file", "log verify", "get nodes --at 4")),
         *((command, 9) for command in ("log prune --before 12", "get nodes", "run --until-settled")),
         *((command, 11) for command in ("log prune --before 9", "db backup file", "log verify", "why -A")),
     ],
@@ -145,6 +145,15 @@ def test_command_marks_the_damage_and_names_the_way_out(cluster, store, ganger, 
     assert WAY_OUT in result.out + result.err
     mark = cluster.log.read_damage_mark()
     assert (mark.first_position, mark.harm is None) == (position, position == 3)
+
+
+@on_sqlite
+def test_history_goes_on_without_a_damaged_event_and_marks_it(cluster, store, ganger):
+    replace_line(store, 3, b"{}")
+    result = ganger("history", "pod/gone1")
+    assert (result.code, "PodDeleted" in result.out) == (0, True)
+    assert "lacks the damaged event at position 3" in result.err
+    assert cluster.log.read_damage_mark().first_position == 3
 
 
 @pytest.mark.slow

@@ -238,7 +238,7 @@ class Tools:
             return f"before={items[-1]['position']}" if has_more else ""
 
         fields = {
-            "notes": [_ONE_MOMENT] if call.has_no_history else [],
+            "notes": [_ONE_MOMENT] if call.has_no_history else list(page.notes or ()),
             "summary": page.summary or "",
             "items": map(story_item_fields, page.items),
         }

@@ -9,6 +9,7 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import pass_settings
 from ganger.domain.describing.difference import StateDifference
 from ganger.questions.moments import parse_moment_option
+from ganger.questions.notes import print_note
 from ganger.questions.settings import ObservedCluster, Settings
 
 
@@ -60,6 +61,8 @@ def command(
         print_json(difference)
     else:
         print_text(render_difference(difference, wide=output == "wide", screen=current_screen()))
+        for note in difference.notes or ():
+            print_note(note)
     return 0 if difference.same else 1
 
 

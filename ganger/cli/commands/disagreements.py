@@ -14,6 +14,7 @@ from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery
+from ganger.store.skipped_damage import skipping_damage
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 if TYPE_CHECKING:
@@ -49,13 +50,13 @@ def command(
 
     Either the scheduler has refused Pods that ganger would start, or it has bound a Pod to a node that
     ganger's filters refuse. `-o yaml` prints the smallest manifests that reproduce each case, as one List for
-    `ganger apply`. Exit code 1: there is a disagreement.
+    `ganger apply`. Exit code 1: there is a disagreement; 2: none was found, but a part of the log is damaged.
     """
     from ganger.cli.source.backends import open_for_reading
     from ganger.questions.named_objects import Purpose, resolve_name
     from ganger.why.disagreements.listing import find_disagreements
 
-    with open_for_reading(settings) as cluster:
+    with open_for_reading(settings) as cluster, skipping_damage():
         first, last = (
             parse_moment_option(cluster, since, "--since", may_precede=True),
             parse_moment_option(cluster, until, "--until"),
@@ -78,6 +79,8 @@ def command(
     _print_omissions_and_hints(listing, output)
     if listing.items:
         raise click.exceptions.Exit(1)
+    if listing.notes:
+        raise click.exceptions.Exit(2)
 
 
 def _disagreement_lines(disagreement: "SchedulerDisagreement") -> list[str]:
@@ -106,7 +109,7 @@ def _format_as_yaml_list(disagreement: "SchedulerDisagreement") -> str:
 
 def _print_omissions_and_hints(listing: "DisagreementList", output: str | None) -> None:
     if not listing.items:
-        print_note("No disagreements.")
+        print_note("No disagreements in what could be read." if listing.notes else "No disagreements.")
     elif output is None:
         print_note("For the manifests of one, add its name and `--limit 1 -o yaml`.")
     if listing.explained:
@@ -116,3 +119,5 @@ def _print_omissions_and_hints(listing: "DisagreementList", output: str | None) 
         )
     if listing.more:
         print_note("There are older differences: use --limit or --until.")
+    for note in listing.notes or ():
+        print_note(note)

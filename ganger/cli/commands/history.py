@@ -12,9 +12,12 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.domain.log.events import PAYLOADS
+from ganger.history.gaps import damage_notes
 from ganger.history.history import HistoryEntry
+from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery, PeriodQuery
+from ganger.store.skipped_damage import skipping_damage
 from ganger.tables.unsafe_characters import escape_unsafe_characters
 
 
@@ -72,13 +75,14 @@ def command(
         NameQuery(words, namespace, options.is_option_given("namespace")),
         PeriodQuery(since, until, uid),
     )
-    with open_question_backend(settings, server) as questions:
+    with open_question_backend(settings, server) as questions, skipping_damage():
         if story:
             page = questions.story(target, period, types=types, newest_first=order == "newest", limit=limit)
             if output == "json":
                 print_json(page)
             else:
                 print_text(render_story(page, wide=output == "wide", screen=current_screen()))
+                _print_notes(page.notes or ())
             return
         found = _filter_by_position(questions.history(target, period), since, until)
         asked: Iterable[HistoryEntry] = (each for each in found if not types or each.type in types)
@@ -87,6 +91,12 @@ def command(
             _print_entries_as_json(entries)
         else:
             print_text(render_history(entries, wide=output == "wide", screen=current_screen()))
+        _print_notes(damage_notes())
+
+
+def _print_notes(notes: Iterable[str]) -> None:
+    for note in notes:
+        print_note(note)
 
 
 def _filter_by_position(

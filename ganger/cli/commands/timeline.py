@@ -16,6 +16,7 @@ from ganger.questions.moments import parse_moment_option
 from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.questions.targets import NameQuery
+from ganger.store.skipped_damage import skipping_damage
 
 
 @click.command()
@@ -115,7 +116,7 @@ def _read_timeline(
     from ganger.questions.named_timeline import build_timeline_of
     from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 
-    with open_for_reading(settings) as cluster:
+    with open_for_reading(settings) as cluster, skipping_damage():
         first = parse_moment_option(cluster, since, "--since/--from", may_precede=True)
         last = parse_moment_option(cluster, until, "--until/--to")
         named = resolve_name(cluster, target, Purpose.OBJECT, last and last.position) if words else None

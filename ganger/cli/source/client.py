@@ -31,7 +31,7 @@ from ganger.history.timeline import Timeline
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import resolve_local_time_by_clock
 from ganger.questions.named_objects import Purpose, ResolvedName
-from ganger.questions.notes import warn
+from ganger.questions.notes import print_note_once, warn
 from ganger.questions.open_cluster import check_cluster_name
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.questions.targets import NameQuery
@@ -355,6 +355,8 @@ class Client:
         while after is not None:
             page = self.read(path, _EventPage, after=str(after), limit=str(HISTORY_PAGE_SIZE), **query)
             yield from (_to_stored_event(each) for each in page.items if each.hash != HIDDEN)
+            for note in page.notes:
+                print_note_once(note)
             after = page.next
 
     def _event_at(self, position: int) -> Event:
@@ -422,6 +424,7 @@ class _EventPage(msgspec.Struct):
 
     items: list[_EventItem]
     next: int | None = None
+    notes: tuple[str, ...] = ()
 
 
 def _to_stored_event(item: _EventItem) -> StoredEvent:

@@ -267,8 +267,12 @@ def _describe_simulated_period(result: WhatIf) -> str:
     return (
         f"{fork}, {span} simulated"
         if result.complete
-        else f"{fork}, stopped by the deadline after {span} simulated"
+        else f"{fork}, stopped by the {_cause_of_stop(result)} after {span} simulated"
     )
+
+
+def _cause_of_stop(result: WhatIf) -> str:
+    return "damaged event" if result.damaged_at else "deadline"
 
 
 def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
@@ -450,7 +454,7 @@ def _describe_effects_on_other_jobs(result: WhatIf) -> str:
     if result.next_runs:
         parts.append(f"{_count_with_noun(len(result.next_runs), 'job')} could not start again")
     if not result.complete:
-        parts.append("The deadline stopped the simulation, so more jobs may be affected")
+        parts.append(f"The {_cause_of_stop(result)} stopped the simulation, so more jobs may be affected")
     return ". ".join(parts)
 
 

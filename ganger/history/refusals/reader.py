@@ -68,9 +68,11 @@ class RefusalReader:
         """Yield the rejections that had begun at `position` and had not ended, in no order."""
         if not self._refusers:
             return
-        state = self._cluster.state_at(position)
+        state = self._cluster.last_readable_state(position)
         for refuser in self._refusers:
-            rejections = self._rejections_of(refuser, refuser.gangs_in_state(state))
+            since = self._cluster.log.events_of_type(refuser.event_type, after=state.position, until=position)
+            gangs = chain(refuser.gangs_in_state(state), refuser.gangs_in_events(since))
+            rejections = self._rejections_of(refuser, gangs)
             yield from (each for each in rejections if each.stood_in(position, position))
 
     def read_containing(self, events: Sequence[StoredEvent]) -> Iterator[LoggedRejection]:

@@ -134,7 +134,10 @@ def _time_at_position(cluster: Cluster, position: int) -> int:
     head = cluster.log.head()
     if position > head.position:
         raise Expired(f"position {position} is in the future: the log ends at {head.position}")
-    stored = cluster.log.get(position) if position else None
+    try:
+        stored = cluster.log.get(position) if position else None
+    except DamagedEvent:
+        return cluster.last_readable_state(position).at
     return cluster.log.head_before_start().at if stored is None else stored.at
 
 

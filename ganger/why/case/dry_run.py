@@ -19,6 +19,7 @@ from ganger.domain.state.gating import BELOW_MINIMUM, is_in_gang_of_its_label
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.domain.workloads.read_scope import forbidden_resources
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import messages_match_cause
@@ -91,11 +92,11 @@ class DryRunCycle:
     @cached_property
     def _dry_run_at_refusal_time(self) -> tuple[bool | None, DryRunDecision | None]:
         now = self.opinion
-        if self.reported.refusal is None:
-            return None, now
-        return self._scheduler.confirms_refusal(
-            self.state, self.reported.refusal
-        ), self._scheduler.last_decision
+        if self.reported.refusal is not None:
+            with left_out_if_unreadable():
+                refuses = self._scheduler.confirms_refusal(self.state, self.reported.refusal)
+                return refuses, self._scheduler.last_decision
+        return None, now
 
     @property
     def refuses_at_refusal_time(self) -> bool | None:

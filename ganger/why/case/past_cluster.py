@@ -15,7 +15,7 @@ from ganger.domain.kube.kinds import NODE, Kind, not_found_error
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import GroupAttempted, PodEvicted
+from ganger.domain.log.events import Deleted, GroupAttempted, PodDeleted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
@@ -33,8 +33,9 @@ from ganger.history.history import (
 )
 from ganger.history.lookup.find import found_in_namespaces_text, namespaces_with_name, with_date_of_cut
 from ganger.store.chain import StoredEvent
+from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT
-from ganger.store.skipped_damage import dropped_at_damage
+from ganger.store.skipped_damage import dropped_at_damage, left_out_if_unreadable, skip_or_raise
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.detail_levels import (
     add_repeated_details,
@@ -79,6 +80,10 @@ def _with_repeated_attempt(
         again = _prepare_repeated_attempt(cluster, position)
     except Expired:
         note = f"the log begins too late to repeat the attempt at position {position}"
+        return replace(analysis, not_repeated=f"{note}; only what the log says is shown")
+    except DamagedEvent as damage:
+        skip_or_raise(damage)
+        note = f"the attempt at position {position} cannot be repeated, since the log is damaged before it"
         return replace(analysis, not_repeated=f"{note}; only what the log says is shown")
     if _repeat_matches_log(cluster, again):
         return add_details(analysis, again)
@@ -199,9 +204,10 @@ class PastCluster:
             or self._find_newest_event(NODE_ASSIGNMENT_TYPES, subject, after=stored.position)
         ):
             return None
-        return Evicted(
-            stored.position, event, _read_recorded_attempt(self.cluster, decode_line(stored.line).batch)
-        )
+        with left_out_if_unreadable():
+            attempt = _read_recorded_attempt(self.cluster, decode_line(stored.line).batch)
+            return Evicted(stored.position, event, attempt)
+        return None
 
     def _runs_below_minimum(self, record: Pod | Group) -> bool:
         """Return True for a PodGroup with running members, but fewer than its minimum."""
@@ -259,10 +265,19 @@ class PastCluster:
     ) -> StoredEvent | None:
         return newest_event_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
 
-    def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
+    def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
         gone = self._find_newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
         if gone is None:
             raise self.explain_not_found(kind, key)
+        with left_out_if_unreadable():
+            return self._analyze_last_state(kind, key, gone)
+        deletion = self.cluster.event(gone.position).payload
+        assert isinstance(deletion, Deleted | PodDeleted)
+        at = LogMoment(position=self.state.position, time=rfc3339_micro(self.now))
+        ref = build_object_ref(kind.name, key, deletion.uid)
+        return explain_deleted(ref, at=at, position=gone.position, gone_us=gone.at, attempt=None), None
+
+    def _analyze_last_state(self, kind: Kind, key: str, gone: StoredEvent) -> "tuple[Analysis, PastCluster]":
         last = self._cluster_before_position(gone.position)
         record = record_of(last.state, kind.name, key)
         assert record is not None, "a deleted object existed before"

@@ -1,9 +1,11 @@
 """The disagreements of a log: advice that differs, unless the scheduler may have seen another State."""
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from itertools import chain, takewhile
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from ganger.advising.adviser import advice_digest
 from ganger.advising.logged_advice import decode_advice
@@ -15,11 +17,13 @@ from ganger.domain.describing.event_summaries import describe_advice
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.history.gaps import damage_notes
 from ganger.history.times.moments import Moment
+from ganger.store.errors import DamagedEvent
+from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
 from ganger.why.disagreements.minimal_manifests import Manifest
 from ganger.why.disagreements.smallest_example import smallest_example
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler
@@ -60,8 +64,11 @@ class DisagreementList(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
     """How many other differences are explained by the state shortly before or after them."""
     more: bool
     """Whether the limit left out older differences."""
+    notes: tuple[str, ...] | UnsetType = UNSET
+    """What the answer lacks because the log is damaged. Left out if it lacks nothing."""
 
 
+@skipping_damage()
 def find_disagreements(
     cluster: Cluster,
     *,
@@ -84,16 +91,21 @@ def find_disagreements(
     last = cluster.position if until is None else until.position
     items: list[SchedulerDisagreement] = []
     explained = 0
+    has_more = False
     for advice in _decisions_unlike_scheduler(cluster, first, last):
         if entity not in (None, advice.entity) or (since is not None and advice.at < since.now):
             continue
         if len(items) == limit:
-            return DisagreementList(items=tuple(items), explained=explained, more=True)
-        if (found := _confirmed_disagreement(cluster, advice)) is None:
-            explained += 1
-        else:
-            items.append(found)
-    return DisagreementList(items=tuple(items), explained=explained, more=False)
+            has_more = True
+            break
+        with left_out_if_unreadable():
+            if (found := _confirmed_disagreement(cluster, advice)) is None:
+                explained += 1
+            else:
+                items.append(found)
+    return DisagreementList(
+        items=tuple(items), explained=explained, more=has_more, notes=damage_notes() or UNSET
+    )
 
 
 def _decisions_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
@@ -143,8 +155,13 @@ def _replay_shadow_scheduler(cluster: Cluster) -> Iterator[Advised]:
         yield from filter(None, map(scheduler.advise_on_listed_refusal, scheduler.refused_entity_names()))
         return
     scheduler = ShadowScheduler(cluster, first_state(cluster.log))
-    events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in cluster.log.read())
-    yield from filter(None, scheduler.advise_on_events(events))
+    while True:
+        try:
+            yield from filter(None, scheduler.advise_on_events(cluster.read_events(scheduler.state.position)))
+            return
+        except DamagedEvent as damage:
+            resume = partial(ShadowScheduler, cluster)
+            scheduler = cluster.resume_after(damage, resume, scheduler.state.position)
 
 
 def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:

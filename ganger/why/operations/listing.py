@@ -18,7 +18,14 @@ from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.report.projection import ProjectionStopped, build_projection, estimate_projection_cost
 from ganger.report.rows import JobRow
-from ganger.store.skipped_damage import skipping_damage
+from ganger.store.errors import DamagedEvent
+from ganger.store.skipped_damage import (
+    keeping_skips_in,
+    left_out_if_unreadable,
+    skip_or_raise,
+    skipped_events,
+    skipping_damage,
+)
 from ganger.why.answer.concluding import main_detail_of
 from ganger.why.answer.shown_changes import render_changes, render_operation
 from ganger.why.answer.shown_remedies import render_remedies
@@ -58,7 +65,7 @@ class _Account:
     def is_tested(self, search: HarmSearch) -> bool:
         if self.victims:
             return any(each.untested is None for each in self.victims.values())
-        if self.is_suspect or search.was_cut_short:
+        if self.is_suspect or search.was_cut_short or skipped_events():
             return False
         return can_be_judged(self.operation, search.refusing_namespaces)
 
@@ -124,7 +131,8 @@ class ChangesSearch:
         self._with_harmless = with_harmless
         self._sees = sees
         self._past = past
-        with skipping_damage():
+        self._skipped: dict[int, DamagedEvent] = {}
+        with skipping_damage(), keeping_skips_in(self._skipped):
             self._end = case_at_end(cluster, since, until)
             self._found = _Found(self._period_of([]), [], [])
 
@@ -136,7 +144,7 @@ class ChangesSearch:
     def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Changes:
         """Search until `is_late` returns True. `on_progress` is never called while a lock is held."""
         search = HarmSearch(self._sees, is_late, on_progress, self._past)
-        with skipping_damage():
+        with skipping_damage(), keeping_skips_in(self._skipped):
             operations = _read_operations(self._end, self._oldest_change_time(), search)
             found = self._found = _Found(self._period_of(operations), operations, [])
             for victim in _find_victims(found.period, operations, search):
@@ -241,7 +249,9 @@ def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operatio
         return operations_since(end, min(since - 1, end.now - WEEK_US), search.new_budget().raise_if_stopped)
     except BudgetExhausted:
         search.note_late("the changes")
-        return []
+    except DamagedEvent as damage:
+        skip_or_raise(damage)
+    return []
 
 
 def _find_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> Iterator[Victim]:
@@ -261,7 +271,8 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
     past = search.past.results_for(end.cluster.log)
     if rows is not None:
         yield from stopped_jobs(period, rows, operations, search, past)
-        yield from deleted_jobs(period, rows, operations, search)
+        with left_out_if_unreadable():
+            yield from deleted_jobs(period, rows, operations, search)
     if are_rows_quick:
         yield from stuck.at_end()
     if rows is None:

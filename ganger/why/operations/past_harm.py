@@ -18,7 +18,6 @@ from typing import Final, TypeVar, cast
 from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.log import EventLog
-from ganger.store.skipped_damage import skipping_damage
 from ganger.why.bounded_store import BoundedStore
 
 MAX_BYTES: Final = 32 * 2**20
@@ -79,11 +78,9 @@ class PastResults:
 
     def keep(self, result: object, question: object, until: int) -> None:
         """Remember a complete result, unless the search has met damage or a prune, which may have cut it."""
-        with skipping_damage() as skipped:
-            self._log.head()  # raises if the store went back during the search
-            if skipped or self._log.head_before_start() != self._start:
-                return
-        self._store.put(self._key_of(type(result), question, until), pickle.dumps(result))
+        self._log.head()  # raises if the store went back during the search
+        if self._log.head_before_start() == self._start:  # the store itself refuses results after damage
+            self._store.put(self._key_of(type(result), question, until), pickle.dumps(result))
 
     def _key_of(self, kind: type, question: object, until: int) -> bytes:
         gaps = bisect_right(self._gap_starts, until)

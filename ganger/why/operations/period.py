@@ -38,7 +38,10 @@ class Period(NamedTuple):
 
 
 def case_at_end(cluster: Cluster, since: Moment | None, until: Moment | None) -> Case:
-    """Return the cluster at `until`, or else at the default end of a period from `since`."""
+    """Return the cluster at `until`, or else at the default end of a period from `since`.
+
+    If `until` is in an unreadable span, the period ends before the damage.
+    """
     with cluster.lock:
         cluster.refresh()
         if is_dump(cluster, cluster.state):
@@ -46,7 +49,8 @@ def case_at_end(cluster: Cluster, since: Moment | None, until: Moment | None) ->
         if until is None:
             end = default_period_end(cluster, present_time(cluster), since and since.now)
             return Case(cluster, cluster.state.fork(share_pods=False), end, NO_JOB)
-    return Case(cluster, cluster.state_at(until.position), until.now, NO_JOB)
+    state = cluster.last_readable_state(until.position)
+    return Case(cluster, state, until.now if state.position == until.position else state.at, NO_JOB)
 
 
 def period_until(end: Case, since: Moment | None) -> Period:

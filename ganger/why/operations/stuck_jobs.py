@@ -23,6 +23,7 @@ from ganger.history.lookup.jobs import all_jobs, top_owner_of
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.answer.concluding import main_detail_of, shown_findings_and_prospect
 from ganger.why.blame.refusers import refusers_of
 from ganger.why.blame.search import CUT_SHORT, blame_of
@@ -255,7 +256,11 @@ class _PastMoment:
 
     @cached_property
     def _examined(self) -> dict[Ref, _Examined]:
-        then = self._states.case_at(self._now)
+        with left_out_if_unreadable():
+            return self._examine_jobs(self._states.case_at(self._now))
+        return {}
+
+    def _examine_jobs(self, then: Case) -> dict[Ref, _Examined]:
         many = ManyJobs(then.cluster, then.state, then.now)
         needed = dict.fromkeys(test.job for test in self._tests if _is_needed(test, many.case_of(test.job)))
         found = {}

@@ -10,7 +10,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import forbidden_resources
-from ganger.history.gaps import describe_gaps_at
+from ganger.history.gaps import asking_about_moment, describe_gaps_at
 from ganger.why.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
 from ganger.worker.cluster import Cluster
 
@@ -28,7 +28,9 @@ def has_queues(state: State) -> bool:
 
 def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListing:
     """Return all queues at `now` (microseconds), unredacted. `filter_listing` hides names from a user."""
-    systems = _queues_by_system(cluster, state, now)
+    with asking_about_moment(cluster):
+        systems = _queues_by_system(cluster, state, now)
+        not_watched = describe_gaps_at(cluster, now, state)
     queues = [queue for system in systems for queue in system.queues]
     notes = [note for system in systems for note in system.notes]
     if not queues and not notes:
@@ -38,7 +40,7 @@ def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListin
         time=rfc3339_micro(now),
         queues=tuple(_in_tree_order(queues)),
         notes=tuple(notes),
-        not_watched=describe_gaps_at(cluster, now, state) or UNSET,
+        not_watched=not_watched or UNSET,
     )
 
 

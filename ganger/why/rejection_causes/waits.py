@@ -28,6 +28,7 @@ from ganger.history.rejections import (
     select_rejections,
 )
 from ganger.history.selection import parse_period
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.reexamination import KnownReasons, RefusalSign
 from ganger.why.rejection_causes.examination import (
     Examination,
@@ -137,7 +138,7 @@ class WaitExaminer:
                     )
 
     def job_of(self, rejection: LoggedRejection) -> str | None:
-        """Return the subject of the gang's job; None after the deadline. Call it in the order of the log."""
+        """Return the subject of the gang's job; None if it is not examined. Ask in the order of the log."""
         gang = rejection.gang
         job, known_at = self._jobs.get(gang, (None, 0))
         if job is not None:
@@ -145,7 +146,8 @@ class WaitExaminer:
             if any(deletes_gang(gang, event) for event in events):
                 job = None
         if job is None and self._has_time():
-            job = self._past.job_of(rejection)
+            with left_out_if_unreadable():
+                job = self._past.job_of(rejection)
         self._jobs[gang] = job, rejection.position
         return job
 
@@ -229,12 +231,19 @@ class WaitExaminer:
                 continue
             sign = _sign_of(rejection)
             if not known[stretch].explains(sign):
-                if not self._has_time():
+                found = self._examine_if_possible(rejection)
+                if found is None:
                     del known[stretch]
                     continue
-                found = latest[stretch] = self._past.examine(rejection)
+                latest[stretch] = found
                 known[stretch].add(sign, found.cause_key, needs_change=found.needs_change)
             yield rejection.position, latest[stretch]
+
+    def _examine_if_possible(self, rejection: LoggedRejection) -> Examination | None:
+        if self._has_time():
+            with left_out_if_unreadable():
+                return self._past.examine(rejection)
+        return None
 
     def _join_into_waits(
         self, stretches: Iterable[Stretch], examinations: Mapping[int, Examination]

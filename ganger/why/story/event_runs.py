@@ -46,6 +46,7 @@ from ganger.history.read_object_changes import (
 )
 from ganger.history.updates import ObjectVersions
 from ganger.store.chain import StoredEvent
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster import Cluster
 
 PAUSE_US: Final = 2 * SECOND
@@ -346,7 +347,10 @@ def group_into_runs(
         last_batch, last_at = batch, stored.at
         findings = None
         if isinstance(payload, ev.GroupAttempted):
-            findings = payload if payload.same_as is None else findings_at(payload.same_as)
+            findings = payload
+            if payload.same_as is not None:
+                with left_out_if_unreadable():
+                    findings = findings_at(payload.same_as)
         about = _main_subject_of(payload)
         has_fields = is_only_recorded or isinstance(payload, ev.Added | ev.Updated)
         changed = versions.compare(payload, stored.position) if has_fields else None

@@ -47,3 +47,5 @@ class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
     """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
     stops: tuple[ShownStop, ...] = ()
     """The stops of the newest object with this name, the oldest first. Each page has all of them."""
+    notes: tuple[str, ...] | UnsetType = UNSET
+    """What the answer lacks because the log is damaged. Left out if it lacks nothing."""

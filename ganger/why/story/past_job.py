@@ -30,6 +30,8 @@ from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
 from ganger.store.chain import StoredEvent
+from ganger.store.errors import DamagedEvent
+from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.shortage.holders import Occupants
@@ -138,7 +140,7 @@ class PastJob:
         with cluster.lock:
             if cluster.state.position == position:
                 return stops_of_job(cluster, cluster.state, excerpt.ref)
-        return stops_of_job(cluster, cluster.state_at(position), excerpt.ref)
+        return stops_of_job(cluster, cluster.last_readable_state(position), excerpt.ref)
 
     def stops_of_step(self, step: StoryStep, life: ObjectLife) -> list[NumberedStop]:
         if life not in self._stops_by_step:
@@ -194,10 +196,17 @@ class PastJob:
         return group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, pod_changes, others)
 
     def case_at(self, position: int) -> Case | None:
-        """Return the job's Case at a log position; None if pruned or absent. Valid until the next call."""
+        """Return the job's Case at a log position; None if it is pruned, unreadable or absent.
+
+        The Case is valid until the next call.
+        """
         position = self._only_moment or position
-        if position < self.first_state:
-            return None
+        if position >= self.first_state:
+            with left_out_if_unreadable():
+                return self._case_of_job_or_declarer(position)
+        return None
+
+    def _case_of_job_or_declarer(self, position: int) -> Case | None:
         case = self._cases.case_at(self.excerpt.ref, position)
         lacks_pods = case is None or not case.job.pods
         if lacks_pods and (job := self.excerpt.declaring_job_at(position)) is not None:
@@ -207,8 +216,10 @@ class PastJob:
     def findings_at(self, position: int) -> list[Finding]:
         position = self._only_moment or position
         if position not in self._findings:
-            case = self.case_at(position)
-            self._findings[position] = [] if case is None else _findings_with_holders(case)
+            self._findings[position] = []
+            if (case := self.case_at(position)) is not None:
+                with left_out_if_unreadable():
+                    self._findings[position] = _findings_with_holders(case)
         return self._findings[position]
 
     def cause_at(self, position: int) -> Finding | None:
@@ -295,8 +306,10 @@ class PastJob:
         case = self.case_at(self.excerpt.last_position)
         if case is None or not latest:
             return findings
+        endless = None
         try:
-            endless = endless_jobs_in_the_way(case, latest)
+            with left_out_if_unreadable():
+                endless = endless_jobs_in_the_way(case, latest)
         except PluginError:
             return findings  # the blame of this wait reports the plugin
         if endless is None:
@@ -352,7 +365,10 @@ class PastJob:
             return Rivals()
         is_cut_off = begin > wait.runs[0].settled
         until = (max(until[0], case.state.position), until[1])
-        rivals = _RIVAL_FINDERS[wait.stage](case, case.state.at if is_cut_off else wait.first_event.at, until)
+        since = case.state.at if is_cut_off else wait.first_event.at
+        rivals = Rivals()
+        with left_out_if_unreadable():
+            rivals = _RIVAL_FINDERS[wait.stage](case, since, until)
         rivals.is_cut_off |= is_cut_off or self.may_have_begun_earlier(wait)
         earlier_stops = (stop for stop in self.stops_of(life).stops if stop.at <= until[1])
         rivals.exclude_from_overtakers(preemptors_in(earlier_stops))
@@ -389,6 +405,9 @@ def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
     try:
         with budget.catching_errors("changes"):
             blame = blame_of(case, findings, budget)
+    except DamagedEvent as damage:
+        skip_or_raise(damage)
+        return Blame(limits=(f"the search needs the damaged event at position {damage.position}",))
     except PluginError:
         return Blame(limits=("a plugin of the scheduler cannot be used",))
     if error := budget.failures.get("changes"):

@@ -4,6 +4,8 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from typing import Final
 
+from msgspec import UNSET
+
 from ganger.domain.describing.stop_words import count_by_cause, describe_causes
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.findings.stops import JobStops
@@ -14,8 +16,10 @@ from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_pods import decode_in_order
+from ganger.history.gaps import damage_notes
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.shown_stops import render_stops
 from ganger.why.story.item_texts import build_story_item
 from ganger.why.story.items import StoryItem, StoryPage
@@ -27,6 +31,7 @@ from ganger.why.story.summary import summarize_life
 _JOB: Final = BatchJobReader.declared
 
 
+@skipping_damage()
 def build_story_page(
     excerpt: Excerpt,
     *,
@@ -70,10 +75,14 @@ def build_story_page(
     )
     following = items[-1].position if len(items) < len(page_positions()) else None
     if not (excerpt.object_lifetimes and past.can_run):
-        return StoryPage(items=items, next=following)
+        return StoryPage(items=items, next=following, notes=damage_notes() or UNSET)
     stops = past.stops_of(excerpt.object_lifetimes[-1])
     return StoryPage(
-        summary=_story_summary(past, stops), items=items, next=following, stops=render_stops(stops, audience)
+        summary=_story_summary(past, stops),
+        items=items,
+        next=following,
+        stops=render_stops(stops, audience),
+        notes=damage_notes() or UNSET,
     )
 
 
@@ -101,7 +110,7 @@ def _story_summary(past: PastJob, stops: JobStops) -> str:
     if counts := count_by_cause(stops):
         text += f"; it was {describe_causes(counts, at_least=not stops.is_complete)}"
     if lives[-1].events[0].position <= past.first_state and (
-        first := past.excerpt.cluster.log.get(past.first_state + 1)
+        first := next(past.excerpt.cluster.log.search_positions([past.first_state + 1]), None)
     ):
         text += f"; of the time before {rfc3339(first.at)}, the log has only some events"
     return text if len(lives) == 1 else f"{text} (the last of {len(lives)} with this name)"

@@ -10,6 +10,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.store.errors import DamagedEvent, StoreError
+from ganger.store.skipped_damage import note_skipped
 from ganger.why.counterfactuals import search_budget
 
 log = logging.getLogger("ganger.why")
@@ -29,6 +30,7 @@ class CheckGuard:
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> bool:
         if isinstance(error, DamagedEvent):
+            note_skipped(error)
             self._fail(f"ganger's check needs the damaged event at position {error.position}")
             return True
         if not isinstance(error, search_budget.SURVIVED_ERRORS) or isinstance(error, _ERRORS_OF_ALL_JOBS):

@@ -30,13 +30,12 @@ from ganger.domain.workloads.read_scope import (
     unreadable_kinds,
 )
 from ganger.domain.workloads.undeclared_kinds import job_kinds_in
-from ganger.history.gaps import describe_gaps_at
+from ganger.history.gaps import asking_about_moment, describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.recent_versions import is_dump
 from ganger.history.stops import life_of_job
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
-from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.case.case import Case
@@ -102,7 +101,7 @@ def unstarted_jobs_overview(
         now = moment.now
     recorded = recorded_namespaces(state)
     limit = CheckTimeLimit(within_s)
-    with skipping_damage():
+    with asking_about_moment(cluster):
         has_pods = is_pod_list_trustworthy(cluster, state) and (
             recorded is None or namespace in (None, *recorded)
         )

@@ -12,12 +12,15 @@ from ganger.domain.describing.contention import (
 from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing, list_queue
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.history.gaps import describe_gaps_at
+from ganger.store.skipped_damage import skipped_events, skipping_damage
 from ganger.worker.cluster import Cluster
 
 MAX_WIDE_ENTITIES: Final = 100
 """A wide listing shows contention for the first entities only: each takes milliseconds."""
 
 
+@skipping_damage()
 def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
     """Return the scheduling queue at `now` (microseconds). `wide` adds blocking and overtaking jobs."""
     if not state.is_observe_only:
@@ -30,7 +33,9 @@ def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = F
         from ganger.why.waiting.observed_queue import with_jobs_and_order_of_kueue
 
         listing = with_jobs_and_order_of_kueue(cluster, state, now, listing)
-    return with_blockers_and_overtakers(cluster, state, listing) if wide else listing
+    if wide:
+        listing = with_blockers_and_overtakers(cluster, state, listing)
+    return replace(listing, not_watched=describe_gaps_at(cluster, now)) if skipped_events() else listing
 
 
 def with_blockers_and_overtakers(cluster: Cluster, state: State, listing: QueueListing) -> QueueListing:
