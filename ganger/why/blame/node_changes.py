@@ -99,7 +99,7 @@ def node_changes_worth_undoing(case: Case, changes: Sequence[Change]) -> list[Ch
     off.
     """
     needs = _JobNeeds(case)
-    by_node = changes_by_object(changes)
+    by_node = changes_by_object(change for change in changes if change.action is not Action.CREATED)
     today = current_manifests(case, by_node)
     replacements = _replacements(case, needs, changes)
     replaced = {name for name, barriers in replacements.items() if not barriers}

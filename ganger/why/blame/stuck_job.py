@@ -13,6 +13,7 @@ from ganger.why.blame.harmless_changes import follow_deactivation, has_started_d
 from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
 from ganger.why.blame.operations import lasting_changes
 from ganger.why.blame.undo_search import Judge, may_concern, outcome_alone, search_changes, with_operations
+from ganger.why.blame.unusable_nodes import without_unusable_nodes
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -30,7 +31,8 @@ def blame_for_stuck_job(
     real = case if logged_in is None else replace(logged_in, ref=case.ref)
     logged = lasting_changes(real, budget.raise_if_stopped)
     own = changes_before_next_run(real) if logged_in else changes_since_last_run(case)
-    changes = [change for change in (*logged.changes, *own) if may_concern(case, change)]
+    concerning = [change for change in (*logged.changes, *own) if may_concern(case, change)]
+    changes = without_unusable_nodes(case, concerning)
     if not changes:
         return Blame(limits=logged.limits)
     tried = case_at_next_try(case)

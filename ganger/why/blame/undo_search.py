@@ -119,11 +119,14 @@ class _BlameSearch:
         for index, change in candidates.items():
             self._changes[index] = with_room_for_daemon_sets(base, change)
         self._overwritten_by = _overwriting_changes(self._changes)
-        self._copies = UndoneCopies(base, changes)
+        self._copies = UndoneCopies(base, self._undoable_changes())
         self._outcomes: dict[frozenset[int], Outcome | None] = {}
         self._undone = frozenset[int]()
         self._turning_points: list[int] = []
         """The changes whose undoing has shown a new obstacle."""
+
+    def _undoable_changes(self) -> list[Change]:
+        return [self._changes[index] for index in sorted(self._with_overwriting(self._candidates))]
 
     def blocked_stages(self) -> frozenset[Stage]:
         """Return the stages that stop the job while no change is undone."""

@@ -43,10 +43,10 @@ def _may_suffer_from_further_ends(case: Case) -> bool:
     if case.job.missing:  # the rules of these Pods are not known yet
         return True
     tried_together = () if case.unit is None else case.unit.pods
-    return any(map(_needs_other_pods, (*case.job.pods, *tried_together)))
+    return any(map(needs_other_pods, (*case.job.pods, *tried_together)))
 
 
-def _needs_other_pods(pod: Pod) -> bool:
+def needs_other_pods(pod: Pod) -> bool:
     terms = pod.spec.peer.terms
     return bool(pod.spec.shape.spread or (terms and terms.affinity))
 
