@@ -14,6 +14,7 @@ from ganger.why.answer.outlook import with_figures_of_headlines, with_holders_of
 from ganger.why.checks.runner import findings_of
 from ganger.why.outlook import later_copies, prospect
 from ganger.why.outlook.small_copy import small_copy_for
+from ganger.why.waiting.many_jobs import ManyJobs
 from support.objects.build import node
 from support.objects.busy_clusters import BusyCluster
 from support.objects.small_jobs import running_job, service, stalled_job, waiting_job
@@ -110,3 +111,16 @@ def test_job_of_one_pod_frees_one_usable_node():
     others = [*running_job("x", 2, "a"), *running_job("y", 6, "b"), *running_job("z", 6, "c")]
     with case_of([*nodes, *others, *waiting_job("train", 4)], TRAIN) as case:
         assert pods_on_nodes(small_copy_for(case)) == {"x-0", "z-0"}
+
+
+@pytest.mark.parametrize("has_few_jobs", [True, False])
+def test_jobs_of_a_list_get_small_copies_only_if_they_are_few(has_few_jobs):
+    others = [*running_job("x", 6, "a"), *running_job("y", 6, "b")]
+    with case_of([*NODES, *others, *waiting_job("train", 4), *waiting_job("next", 5)], TRAIN) as case:
+        many = ManyJobs(case.cluster, case.state, case.now, has_few_jobs=has_few_jobs)
+        with patch.object(later_copies, "users_of_nodes", wraps=later_copies.users_of_nodes) as list_all_jobs:
+            for job in (TRAIN, "Job/team/next"):
+                assert (
+                    prospect.prospect_of(*many.run_checks(many.case_of(Ref.parse(job)))).outlook == "waiting"
+                )
+        assert list_all_jobs.called != has_few_jobs

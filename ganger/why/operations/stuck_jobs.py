@@ -49,6 +49,8 @@ _SHORTEST_WAIT_US: Final = 2 * SECOND
 _EARLIEST_TEST_US: Final = 5 * SECOND
 """By this time, controllers have created a job's Pods, and have reacted to a change."""
 _LATEST_TEST_US: Final = 60 * SECOND
+_FEW_JOBS: Final = 10
+"""So many small copies cost about as much as the full copy of a busy cluster."""
 
 
 class _Test(NamedTuple):
@@ -155,7 +157,8 @@ class StuckJobs:
         ]
         still_waiting = {each.job for each in self.waiting}
         states = _PastStates(period.end)
-        for now, due in self._search.until_deadline("moments at which jobs waited", _by_shared_time(tests)):
+        moments = _without_tests_for_new_nodes(_by_shared_time(tests))
+        for now, due in self._search.until_deadline("moments at which jobs waited", moments):
             moment = _PastMoment(states, now, due, self._search, past)
             for verdict in moment.verdicts():
                 if verdict.lacks_room and verdict.job not in still_waiting:
@@ -261,7 +264,8 @@ class _PastMoment:
         return {}
 
     def _examine_jobs(self, then: Case) -> dict[Ref, _Examined]:
-        many = ManyJobs(then.cluster, then.state, then.now)
+        has_few_jobs = len({test.job for test in self._tests}) <= _FEW_JOBS
+        many = ManyJobs(then.cluster, then.state, then.now, has_few_jobs=has_few_jobs)
         needed = dict.fromkeys(test.job for test in self._tests if _is_needed(test, many.case_of(test.job)))
         found = {}
         finished = 0
@@ -396,6 +400,19 @@ def _by_shared_time(tests: Iterable[_Test]) -> list[tuple[int, list[_Test]]]:
     return list(by_time.items())
 
 
+def _without_tests_for_new_nodes(moments: Iterable[tuple[int, list[_Test]]]) -> list[tuple[int, list[_Test]]]:
+    """A new node blocks no job. A moment that is left without tests needs no State."""
+    kept = []
+    for now, tests in moments:
+        if due := [test for test in tests if not (test.changes and all(map(_is_new_node, test.changes)))]:
+            kept.append((now, due))
+    return kept
+
+
+def _is_new_node(change: Change) -> bool:
+    return change.kind == NODE.name and change.action is Action.CREATED
+
+
 def _is_needed(test: _Test, case: Case) -> bool:
     job = test.job
     if job.kind in SCHEDULED_KINDS and record_of(case.state, job.kind, job.key) is None:
@@ -406,5 +423,4 @@ def _is_needed(test: _Test, case: Case) -> bool:
 
 
 def _may_block(change: Change, case: Case) -> bool:
-    is_new_node = change.kind == NODE.name and change.action is Action.CREATED
-    return not is_new_node and case.cached(needs_of_job).is_concerned_by(change)
+    return not _is_new_node(change) and case.cached(needs_of_job).is_concerned_by(change)

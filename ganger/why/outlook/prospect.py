@@ -145,17 +145,20 @@ def _prospect_of_lasting_cause(cause: Finding, findings: Sequence[Finding]) -> P
 
 
 def _test_on_small_copy(case: Case, findings: Sequence[Finding], main: Finding) -> Prospect | None:
-    """Return the prospect of a job that starts after the end of a few jobs; None if that is not shown.
-
-    Only the first job of a State is tested so. For many jobs, the full copy that they share is cheaper.
-    """
-    if main.stage is not Stage.SCHEDULING or case.shared is not None:
+    """Return the prospect of a job that starts after the end of a few jobs; None if that is not shown."""
+    if main.stage is not Stage.SCHEDULING or not _is_one_of_few_jobs(case):
         return None
-    first_job = case.cached_for_all_jobs(lambda _: case.ref, _test_on_small_copy)
-    if first_job != case.ref or (copy := small_copy_for(case)) is None:
+    if (copy := small_copy_for(case)) is None:
         return None
     prospect = prospect_on(copy.case_of(case), findings)
     return prospect if prospect.outlook is Outlook.WAITING else None
+
+
+def _is_one_of_few_jobs(case: Case) -> bool:
+    """For many jobs of a State, the full copy that they share is cheaper than a small copy for each."""
+    if case.shared is not None:
+        return case.shared.has_few_jobs
+    return case.ref == case.cached_for_all_jobs(lambda _: case.ref, _is_one_of_few_jobs)
 
 
 def _test_on_copies(case: Case, findings: Sequence[Finding], main: Finding) -> Prospect:

@@ -83,10 +83,19 @@ class SharedStateCopy:
     """A State copy shared by the dry runs of many jobs, to avoid one copy per job.
 
     Recording a refusal uses no capacity, so it does not affect the next job. With `for_headlines`, checks may
-    skip findings that cannot be a job's headline.
+    skip findings that cannot be a job's headline. With `has_few_jobs`, a copy for each job is affordable.
     """
 
-    def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        state: State,
+        now: int,
+        *,
+        for_headlines: bool = False,
+        has_few_jobs: bool = False,
+    ) -> None:
+        self.has_few_jobs = has_few_jobs
         self.trial, self.for_headlines = Trial(cluster, state, now), for_headlines
         self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
         self.log = EventPrefetcher(cluster, state)

@@ -45,7 +45,7 @@ from ganger.worker.cluster import Cluster
 
 
 class ManyJobs:
-    """Builds the Cases of many jobs on one unchanging State. `for_headlines`: see SharedStateCopy."""
+    """Builds the Cases of many jobs on one unchanging State. The flags are those of SharedStateCopy."""
 
     def __init__(
         self,
@@ -54,10 +54,13 @@ class ManyJobs:
         now: int,
         *,
         for_headlines: bool = False,
+        has_few_jobs: bool = False,
         common: dict[object, object] | None = None,
     ) -> None:
         self._cluster, self._state, self._now = cluster, state, now
-        self._shared = SharedStateCopy(cluster, state, now, for_headlines=for_headlines)
+        self._shared = SharedStateCopy(
+            cluster, state, now, for_headlines=for_headlines, has_few_jobs=has_few_jobs
+        )
         self._common = {} if common is None else common
 
     def case_of(self, ref: Ref) -> Case:
@@ -71,7 +74,12 @@ class ManyJobs:
 
     @cached_property
     def _observe_only_copy(self) -> "ManyJobs":
-        return ManyJobs(self._cluster, fork_as_observed_only(self._state), self._now)
+        return ManyJobs(
+            self._cluster,
+            fork_as_observed_only(self._state),
+            self._now,
+            has_few_jobs=self._shared.has_few_jobs,
+        )
 
 
 def is_counted_by_its_jobs(case: Case) -> bool:
