@@ -180,6 +180,8 @@ class LoggedRun:
     @cached_property
     def groups(self) -> list[RunObject]:
         """The groups of `pods` with their trees, and the objects of Volcano and KAI for which they stand."""
+        if not self._case.cached_for_all_jobs(self._has_had_gangs, (_KINDS_OF_GANGS, self._ref.namespace)):
+            return []
         versions = [each for each in objects_in(self._events_of_gangs) if each.kind in _KINDS_OF_GANGS]
         sources = {f"{POD_GROUP.name}/{each.key.partition('@')[0]}" for each in versions}
         if unread := sources - {each.subject for each in versions}:
@@ -188,6 +190,11 @@ class LoggedRun:
         return list(
             {(each.kind, each.key): each for each in versions if each.kind in _KINDS_OF_GANGS}.values()
         )
+
+    def _has_had_gangs(self, _: Case) -> bool:
+        """Whether the namespace has ever had a group. Without one, the run's Pods need not be looked up."""
+        prefixes = (f"{kind}/{self._ref.namespace}/" for kind in GROUP_KINDS)
+        return any(map(self._log.subjects_with_prefix, prefixes))
 
     def deleted_companions(self, objects: Sequence[RunObject]) -> list[RunObject]:
         """Return what `objects` name, and what was deleted with the run."""

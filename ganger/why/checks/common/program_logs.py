@@ -129,7 +129,9 @@ def _works_for_other_jobs(case: Case, program: ClusterComponent) -> bool:
     later = (
         pod for pod in case.state.pods.values() if pod.created_us > case.now - waited + _STALL_THRESHOLD_US
     )
-    return any(case.job_of(pod).kind == case.ref.kind for pod in later)
+    # The owners of a namespace are looked up together, and those of the job's namespace are known already.
+    nearest_first = sorted(later, key=lambda pod: pod.namespace != case.ref.namespace)
+    return any(case.job_of(pod).kind == case.ref.kind for pod in nearest_first)
 
 
 def read_program_log_remedy(
