@@ -15,14 +15,32 @@ class ThreadThrottle:
     def __init__(self) -> None:
         self._looked_at, self._others_s = time.monotonic(), _other_threads_cpu_s()
         self._slice_ends = self._looked_at + _SLICE_S
+        self._step_began_cpu_s = time.thread_time()
 
     def sleep_if_others_busy(self) -> None:
-        if (now := time.monotonic()) < self._slice_ends:
+        if time.monotonic() < self._slice_ends:
             return
-        others_s = _other_threads_cpu_s()
-        if others_s - self._others_s > _BUSY_SHARE * (now - self._looked_at):
+        if self._were_others_busy():
             time.sleep(_PAUSE_S)
-        self._looked_at, self._others_s, self._slice_ends = now, others_s, time.monotonic() + _SLICE_S
+        self._slice_ends = time.monotonic() + _SLICE_S
+
+    def sleep_while_others_busy(self) -> None:
+        """Like `sleep_if_others_busy`, for steps that take many slices: each slice allows one pause."""
+        slices = int((time.thread_time() - self._step_began_cpu_s) / _SLICE_S)
+        if not slices:
+            return
+        for _ in range(slices):
+            if not self._were_others_busy():
+                break
+            time.sleep(_PAUSE_S)
+        self._step_began_cpu_s = time.thread_time()
+
+    def _were_others_busy(self) -> bool:
+        """Return whether the other threads were busy since the last look."""
+        now, others_s = time.monotonic(), _other_threads_cpu_s()
+        were_busy = others_s - self._others_s > _BUSY_SHARE * (now - self._looked_at)
+        self._looked_at, self._others_s = now, others_s
+        return were_busy
 
 
 def _other_threads_cpu_s() -> float:

@@ -55,6 +55,7 @@ MODULES = {
     "plan_queues": ("P92",),
     "backlog_plan": ("P111", "P112"),
     "metrics": ("P71", "P72", "P73"),
+    "next_runs": ("P240", "P241"),
     "backlog_answers": ("P103", "P104", "P105"),
 }
 """The modules, with the rows that each measures."""

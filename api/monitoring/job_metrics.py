@@ -266,7 +266,7 @@ def _update_gpu_usage_or_warn(usage: GpuUsage) -> None:
 
 def _test_next_runs_or_warn(followed: _FollowedCluster, cpu_s: float) -> None:
     try:
-        followed.next_runs.run_round(cpu_s, ThreadThrottle().sleep_if_others_busy)
+        followed.next_runs.run_round(cpu_s, ThreadThrottle().sleep_while_others_busy)
     except GangerError as error:
         log.warning("the next runs of cluster %r were not tested: %s", followed.cluster.log.stream, error)
 
