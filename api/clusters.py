@@ -18,6 +18,7 @@ from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.pages.page_cache import PageCache
+from ganger.api.shared_searches import SharedSearches
 from ganger.api.tenants.read_names import ReadNames
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.ages import format_duration
@@ -29,6 +30,7 @@ from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
+from ganger.why.operations.past_harm import PastHarm
 from ganger.why.rejection_causes.examination import ExaminationCache
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
@@ -62,6 +64,7 @@ class ServedCluster:
     trials: RemedySimulator
     pages: PageCache
     examinations: ExaminationCache = field(default_factory=ExaminationCache)
+    past_harm: PastHarm = field(default_factory=PastHarm)
     user: str | None = None
 
     def as_user(self, user: str | None) -> "ServedCluster":
@@ -97,6 +100,7 @@ class Clusters:
         self.metrics = Metrics()
         self.verifier = BackgroundVerifier(store)
         self.metrics.current.register(DamageMetrics(self.verifier))
+        self.searches = SharedSearches()
         self.indexes_names = False
         self.names: dict[str, ReadNames] = {}
         """By cluster, the index with which answers to tenants are filtered; see `index_names`."""
@@ -136,6 +140,7 @@ class Clusters:
                 served = self._open[name] = self._start_serving(self._open_cluster(name))
             elif served.log.seen.loss is not None:
                 served.tail.close()
+                self.searches.end_searches_of(served.log)
                 served.cluster.reload_after_store_rollback()
                 self.store.change_feed.reset_rewound_streams()
                 served = self._open[name] = self._build_served_cluster(served.cluster, served.requests)
@@ -158,6 +163,7 @@ class Clusters:
         """Answer the requests that were accepted, stop the workers and release their leases."""
         self._closed = True
         self.openers.shutdown()
+        self.searches.close()
         for served in self.all_open():
             served.close()
         self._writers.shutdown()

@@ -9,12 +9,13 @@ import threading
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import Any, Final, cast
+from typing import Any, Final, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from fastapi import Request
 from fastapi.responses import Response
 from fastapi.routing import APIRoute
+from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import user_access_of
 from ganger.api.errors import TooManyRequests
@@ -22,6 +23,10 @@ from ganger.domain.errors import BadRequest
 
 LARGE_LIST_SIZE: Final = 500
 """A list of more objects is slow. kubectl reads so many in one request."""
+
+CLIENT_HAS_LEFT: Final = "the client has left"
+
+_T = TypeVar("_T")
 
 
 class ConcurrencyLimit:
@@ -44,7 +49,7 @@ class ConcurrencyLimit:
         leaves.
         """
         request.state.left = threading.Event()
-        reader_limit = self._reader_limits.setdefault(_client_identity(request), self._new_reader_limit())
+        reader_limit = self._reader_limits.setdefault(client_identity(request), self._new_reader_limit())
         leaving = asyncio.ensure_future(_wait_for_disconnect(request))
         try:
             async with reader_limit.acquire(leaving), self._shared_limit.acquire(leaving):
@@ -53,7 +58,7 @@ class ConcurrencyLimit:
             leaving.cancel()
 
 
-def _client_identity(request: Request) -> str:
+def client_identity(request: Request) -> str:
     """Return the user of `request`, or the address of its client if the server asks for no token."""
     return user_access_of(request).user or (request.client.host if request.client else "")
 
@@ -84,7 +89,7 @@ class _QueuedSemaphore:
         try:
             await asyncio.wait((turn, leaving), return_when=asyncio.FIRST_COMPLETED)
             if leaving.done():
-                raise BadRequest("the client has left")
+                raise BadRequest(CLIENT_HAS_LEFT)
         except BaseException:
             if not turn.cancel():
                 self._free.release()
@@ -104,6 +109,12 @@ class ServerConcurrencyLimits:
 
 def concurrency_limits_of(request: Request) -> ServerConcurrencyLimits:
     return cast(ServerConcurrencyLimits, request.app.state.slots)
+
+
+async def run_in_question_slot(request: Request, compute: Callable[[], _T]) -> _T:
+    """Run one slow step of a request that holds no slot otherwise. Raises as `ConcurrencyLimit.acquire`."""
+    async with concurrency_limits_of(request).questions.acquire(request):
+        return await run_in_threadpool(compute)
 
 
 class LimitedRoute(APIRoute):

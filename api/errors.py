@@ -77,6 +77,10 @@ class InternalError(Refused):
     reason = "InternalError"
 
 
+def internal_error(bug: Exception) -> InternalError:
+    return InternalError(f"an internal error of ganger: {type(bug).__name__}; see the server's log")
+
+
 def bad_value_error(field: str, value: object, rule: str) -> BadRequest:
     return BadRequest(f"{field}: Invalid value: {json.dumps(value, default=str)}: {rule}")
 
@@ -185,6 +189,4 @@ async def _handle_validation_error(request: Request, error: Exception) -> Respon
 
 
 async def _handle_internal_error(request: Request, error: Exception) -> Response:
-    return error_response(
-        InternalError(f"an internal error of ganger: {type(error).__name__}; see the server's log")
-    )
+    return error_response(internal_error(error))

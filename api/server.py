@@ -149,7 +149,7 @@ def _run_server(
 
 
 class _Server(uvicorn.Server):
-    """A uvicorn server that ends watches and event streams at shutdown, as they never end by themselves."""
+    """A uvicorn server that ends watches, event streams and searches at shutdown, as they can last long."""
 
     def __init__(self, clusters: Clusters, endpoint: Endpoint, signals: list[int]) -> None:
         options = endpoint.options
@@ -176,6 +176,7 @@ class _Server(uvicorn.Server):
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         self._clusters.end_watches()
+        self._clusters.searches.stop()
         await super().shutdown(sockets)
 
 

@@ -23,6 +23,10 @@ class FairLock:
     def is_locked(self) -> bool:
         return self._owner is not None
 
+    @property
+    def is_held_by_this_thread(self) -> bool:
+        return self._owner == threading.get_ident()
+
     def acquire(self, seconds_left: Callable[[], float] | None = None) -> bool:
         """Wait for the lock. The thread that has it gets it again at once.
 

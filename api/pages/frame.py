@@ -14,7 +14,12 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import CLUSTER_KEY, PathRight, user_access_of
 from ganger.api.clusters import get_existing_cluster
-from ganger.api.concurrency_limits import ConcurrencyLimit, PastStateRoute, concurrency_limits_of
+from ganger.api.concurrency_limits import (
+    ConcurrencyLimit,
+    PastStateRoute,
+    concurrency_limits_of,
+    run_in_question_slot,
+)
 from ganger.api.errors import bad_parameter_error, bad_value_error, handle_ganger_error
 from ganger.api.pages.formatting import shorten_gpu_amounts, wrap_times_in_html
 from ganger.api.pages.links import ROOT, Links
@@ -247,8 +252,7 @@ class PageFrame:
             return part + render_template("damage_notes.html", {"notes": notes}) if notes else part
 
         try:
-            async with concurrency_limits_of(self._request).questions.acquire(self._request):
-                return await run_in_threadpool(render_part)
+            return await run_in_question_slot(self._request, render_part)
         except GangerError as error:
             await handle_ganger_error(self._request, error)  # logs errors of the server
             return render_template(

@@ -23,7 +23,7 @@ from ganger.questions.targets import PeriodQuery
 @click.option(
     "--deadline",
     type=options.SecondsParam(),
-    help="Stop after this time, and say what was not examined. Default: no limit, or that of the server.",
+    help="Stop after this time, and say what was not examined. Default: no limit.",
 )
 @options.output_option("json")
 @options.server_option

@@ -1,11 +1,12 @@
 """An HTTP client for `ganger serve`."""
 
 import json
+import math
 import os
 import re
 import ssl
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime
 from http import HTTPStatus
@@ -43,7 +44,7 @@ from ganger.store.chain import StoredEvent
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import with_headline
-from ganger.why.operations.items import Changes
+from ganger.why.operations.items import Changes, SearchProgress
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.waiting.overview_items import UnstartedJobs
@@ -53,6 +54,7 @@ RETRY_BUDGET_S = 60
 """Seconds for which requests are repeated while a server is busy."""
 HISTORY_PAGE_SIZE = 1000
 
+_PROGRESS_INTERVAL_S = 2
 _API_PREFIX = "/ganger/v1"
 _TIME_FIELDS = ("at", "since", "until", "from", "to")
 _JSON = "application/json"
@@ -218,9 +220,28 @@ class Client:
     def report(self, query: Query) -> Report:
         return self.request("GET", f"{_API_PREFIX}/report", Report, query)
 
-    def changes(self, query: Query, deadline: float) -> Changes:
-        parameters = {**query, "deadline": _format_server_deadline(deadline)}
-        return self.request("GET", f"{_API_PREFIX}/changes", Changes, parameters)
+    def changes(
+        self, query: Query, deadline: float, on_progress: Callable[[SearchProgress], None]
+    ) -> Changes:
+        """Ask until the server has finished its search, or `deadline` seconds have passed."""
+        ends = time.monotonic() + deadline
+        exact = self._resolve_times(query)  # only equal parameters join a search
+
+        def ask(longest_s: float, asked: str | None = None) -> Changes:
+            seconds = _format_server_deadline(min(longest_s, ends - time.monotonic()))
+            parameters = {**exact, "deadline": seconds, "asked": asked}
+            return self.request("GET", f"{_API_PREFIX}/changes", Changes, parameters)
+
+        answer = ask(0)
+        if answer.progress is None and answer.unexamined and time.monotonic() < ends:
+            # A server of an earlier release searches only during a request.
+            longer = ask(math.inf)
+            if longer.progress is None or not longer.is_cut_short:
+                answer = longer
+        while answer.progress is not None and time.monotonic() < ends:
+            on_progress(answer.progress)
+            answer = ask(_PROGRESS_INTERVAL_S, str(answer.progress.asked))
+        return answer
 
     def diff(self, since: str, until: str | None) -> StateDifference:
         """The differences between two points in time; `until` None: now. Raises FromServer."""

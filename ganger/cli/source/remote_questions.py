@@ -13,12 +13,13 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.rejections import Paging, RejectionFilter
 from ganger.questions.named_objects import Purpose, ResolvedName
+from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
 from ganger.why.answer.explanation import Explanation
-from ganger.why.operations.items import Changes
+from ganger.why.operations.items import Changes, SearchProgress
 from ganger.why.story.items import StoryPage
 
 if TYPE_CHECKING:
@@ -60,7 +61,12 @@ class RemoteQuestions:
             "position": None if position is None else str(position),
             "all": "true" if with_harmless else None,
         }
-        return self._client.changes(query, math.inf if deadline is None else deadline)
+        with progress_bar("reading the changes") as bar:
+
+            def show(progress: SearchProgress) -> None:
+                bar(progress.done, progress.total, title=progress.step)
+
+            return self._client.changes(query, math.inf if deadline is None else deadline, show)
 
     def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[HistoryEntry]:
         asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, period.until)

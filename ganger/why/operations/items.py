@@ -78,6 +78,19 @@ class ListedOperation(ChangesPart, frozen=True, kw_only=True):
     """False if ganger cannot judge its effect, or the deadline came first. It may then have hurt any job."""
 
 
+class SearchProgress(ChangesPart, frozen=True, kw_only=True):
+    """How far a server has come with a search that goes on after its answer."""
+
+    step: str
+    """What the search examines now, such as `stopped jobs`."""
+    done: int
+    """How many of these it has examined."""
+    total: int
+    """How many of these there are; 0 if that is not known. Further steps can follow."""
+    asked: int
+    """The position that the whole answer must reach. Send it as the parameter `asked` when you ask again."""
+
+
 class Changes(ChangesPart, frozen=True, kw_only=True):
     """The operations of a period, and the jobs that they have hurt."""
 
@@ -105,3 +118,5 @@ class Changes(ChangesPart, frozen=True, kw_only=True):
     """A sentence for each part that was not examined, as after a deadline. It may hide further harm."""
     notes: tuple[str, ...] = ()
     """Sentences about the answer's limits that hide no harm, such as changes that were recorded late."""
+    progress: SearchProgress | None = None
+    """Set if a server goes on with the search. Ask again within a minute to get the whole answer."""

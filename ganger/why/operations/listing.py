@@ -91,7 +91,8 @@ def list_changes(
     """Return the operations between two moments that have hurt a job; by default, those of the last day.
 
     With a `position`, return the operation that has a change there, with its objects and remedies. Its
-    period begins with it. `deadline` is in seconds. `past` has the results of earlier searches.
+    period begins with it. `deadline` is in seconds, and `unwanted` ends the search as a deadline does.
+    `past` has the results of earlier searches.
     Raises BadRequest for a source without a history, and NotFound for a position of no operation.
     """
     ends = math.inf if deadline is None else time.monotonic() + deadline
@@ -286,6 +287,7 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
 
 def _read_rows(end: Case, since: int, search: HarmSearch) -> list[JobRow] | None:
     """Return the reader's jobs since a time; None if the deadline comes first."""
+    search.on_progress("history of the jobs", 0, 0)
     try:
         projection = build_projection(end.cluster, since, end.now, search.is_late)
     except ProjectionStopped:

@@ -16,7 +16,7 @@ from ganger.why.operations.past_harm import PastHarm
 from ganger.why.waiting.failed_checks import CheckGuard
 
 OnProgress: TypeAlias = Callable[[str, int, int], None]
-"""Takes what is being examined, the number that is done, and the total."""
+"""Takes what is being examined, the number that is done, and the total; 0 if it is not known."""
 
 _T = TypeVar("_T")
 

@@ -8,7 +8,14 @@ from typing import Final, NamedTuple
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
 from ganger.why.answer.shown_changes import NOT_TESTED_MARK, change_lines
-from ganger.why.operations.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
+from ganger.why.operations.items import (
+    MINOR_HARMS,
+    Changes,
+    HurtJob,
+    JobHarm,
+    ListedOperation,
+    SearchProgress,
+)
 
 EARLIER_HEADING: Final = "Earlier changes that hurt a job in this period"
 
@@ -116,6 +123,13 @@ def _count_victims(operations: Sequence[ListedOperation]) -> Iterator[str]:
         yield f"{count_noun(waiting, 'job')} {verb} because of {count_noun(delaying, 'change')}"
 
 
+def describe_progress(progress: SearchProgress) -> str:
+    """Return `it has examined 3 of 20 stopped jobs`."""
+    if not progress.total:
+        return f"it is reading the {progress.step}"
+    return f"it has examined {progress.done:,} of {progress.total:,} {progress.step}"
+
+
 class ChangesWording:
     """Words one answer. Times are in `zone`; None is the zone of this machine."""
 
@@ -146,7 +160,7 @@ class ChangesWording:
         if untested:
             return untested
         if self._answer.is_cut_short:
-            return "no change was tested before the deadline"
+            return f"no change was tested {self._until_when()}"
         return self._qualified("no change found")
 
     def _tested_count(self) -> int:
@@ -163,8 +177,11 @@ class ChangesWording:
 
     def _why_untested(self, count: int) -> str:
         if self._answer.is_cut_short:
-            return "not tested fully before the deadline"
+            return f"not tested fully {self._until_when()}"
         return f"not tested, since ganger cannot judge {by_count(count, 'it', 'them')}"
+
+    def _until_when(self) -> str:
+        return "before the deadline" if self._answer.progress is None else "so far"
 
     def when(self, operation: ListedOperation) -> str:
         """Return `21:02-21:20`, or only one time if the operation ended in the same minute."""

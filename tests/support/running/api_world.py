@@ -31,6 +31,7 @@ class Api:
         self.clock = VirtualClock(VIRTUAL_START_US)
         self.clusters = Clusters(store, "default", clock=lambda: self.clock, work=False)
         self.clusters.metrics.fresh_s, self.clusters.metrics.patience_s = 0, 60
+        self.clusters.searches.page_patience_s = 60
         self.app = application(self.clusters)
         self.client = TestClient(self.app, base_url="http://localhost", raise_server_exceptions=False)
 
