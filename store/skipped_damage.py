@@ -59,13 +59,22 @@ def keeping_skips_in(kept: dict[int, DamagedEvent]) -> Iterator[None]:
             note_skipped(damage)
 
 
-@contextmanager
-def left_out_if_unreadable() -> Iterator[None]:
+def left_out_if_unreadable() -> "_LeavingOut":
     """End the block if it needs a damaged event or an unreadable State, and skip that damage."""
-    try:
-        yield
-    except DamagedEvent as damage:
-        skip_or_raise(damage)
+    return _LeavingOut()
+
+
+class _LeavingOut:
+    """A class, so that a type checker knows that the code after the block can run."""
+
+    def __enter__(self) -> None:
+        return None
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        if not isinstance(error, DamagedEvent):
+            return False
+        skip_or_raise(error)
+        return True
 
 
 @contextmanager

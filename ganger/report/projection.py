@@ -94,7 +94,7 @@ def build_projection(
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
     Raises ProjectionStopped if `stop` returns True before it has all rows. `now` is the `present_time`, if
-    the request has read it already. A damaged span of the log counts like a gap, and a note names it.
+    the request has read it already. An unreadable span of the log is left out, and a note names it.
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed

@@ -1,10 +1,12 @@
 """Joins the two rows that a job has before and after an unreadable span of the log.
 
-The span counts like a gap of a record: what a job had at its beginning lasts until its end, at the time `at`.
+No job is charged for a time that the log does not show. So in the span, GPUs count only for the Pods that
+still exist at its end, and waits do not count.
 """
 
 from collections import Counter
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -12,61 +14,67 @@ from ganger.domain.job_life import JobState
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
 
 
-def row_ended_in_span(before: JobRow, at: int) -> JobRow:
-    """Return the row of a job that is gone after the span. It may have started within the span."""
-    ended = replace(_cut_off(before, at), ended=before.ended or at, stage=JobState.ENDED)
-    if before.started is None and before.ended is None:
-        return replace(ended, missing_past=MissingPast(at, may_have_run=True))
-    return ended
+class RowBeforeSpan(NamedTuple):
+    """The row of a job that was open when an unreadable span began, and the times of that span."""
 
+    row: JobRow
+    begin: int
+    end: int
 
-def join_rows(before: JobRow, after: JobRow, at: int) -> JobRow:
-    """Return the row of a job that exists on both sides of the span."""
-    earlier = _cut_off(before, at)
-    row = replace(
-        after,
-        id=before.id,
-        created=before.created,
-        preempted=(*before.preempted, *(each for each in after.preempted if each > at)),
-        allocated=earlier.allocated + _periods_from(after.allocated, at),
-        lost=earlier.lost + _periods_from(after.lost, at),
-        waiting=earlier.waiting + _periods_from(after.waiting, at),
-        stops=tuple(sorted((Counter(dict(before.stops)) + Counter(dict(after.stops))).items())),
-        dated_stops=before.dated_stops + after.dated_stops,
-    )
-    if before.started is None:
-        return row
-    return replace(
-        row,
-        gpus=before.gpus,
-        admitted=before.admitted,
-        bound=before.bound,
-        started=before.started,
-        serves=before.serves,
-        given_up=None,
-        missing_past=before.missing_past,
-        waits_after_stops=(*earlier.waits_after_stops, *_wait_from(after, at), *after.waits_after_stops),
-    )
+    def ended_in_span(self) -> JobRow:
+        """Return the row of a job that is gone after the span. It may have started within the span."""
+        before = self._cut_off()
+        ended = replace(before, ended=before.ended or self.end, stage=JobState.ENDED)
+        if before.started is None and before.ended is None:
+            return replace(ended, missing_past=MissingPast(self.end, may_have_run=True))
+        return ended
 
+    def joined_with(self, after: JobRow) -> JobRow:
+        """Return the row of a job that exists on both sides of the span."""
+        before = self._cut_off()
+        row = replace(
+            after,
+            id=before.id,
+            created=before.created,
+            preempted=(*before.preempted, *(each for each in after.preempted if each > self.end)),
+            allocated=before.allocated + _periods_from(after.allocated, self.begin),
+            lost=before.lost + _periods_from(after.lost, self.begin),
+            waiting=before.waiting + _periods_from(after.waiting, self.end),
+            stops=tuple(sorted((Counter(dict(before.stops)) + Counter(dict(after.stops))).items())),
+            dated_stops=before.dated_stops + after.dated_stops,
+        )
+        if before.started is None:
+            return row
+        return replace(
+            row,
+            gpus=before.gpus,
+            admitted=before.admitted,
+            bound=before.bound,
+            started=before.started,
+            serves=before.serves,
+            given_up=None,
+            missing_past=before.missing_past,
+            waits_after_stops=(*before.waits_after_stops, *self._next_wait(after), *after.waits_after_stops),
+        )
 
-def _wait_from(after: JobRow, at: int) -> list[tuple[int, int | None]]:
-    """Return the wait of a job that does not run at the span's end. In `after`, it is the first wait."""
-    end = after.started or after.given_up or after.ended
-    return [(at, end)] if end is None or end > at else []
+    def _next_wait(self, after: JobRow) -> list[tuple[int, int | None]]:
+        """Return the wait of a job that does not run at the span's end. In `after`, it is the first wait."""
+        over = after.started or after.given_up or after.ended
+        return [(self.end, over)] if over is None or over > self.end else []
 
-
-def _cut_off(row: JobRow, at: int) -> JobRow:
-    return replace(
-        row,
-        allocated=_periods_until(row.allocated, at),
-        lost=_periods_until(row.lost, at),
-        waiting=_periods_until(row.waiting, at),
-        waits_after_stops=tuple((begin, end or at) for begin, end in row.waits_after_stops),
-    )
+    def _cut_off(self) -> JobRow:
+        row = self.row
+        return replace(
+            row,
+            allocated=_periods_until(row.allocated, self.begin),
+            lost=_periods_until(row.lost, self.begin),
+            waiting=_periods_until(row.waiting, self.begin),
+            waits_after_stops=tuple((begin, end or self.begin) for begin, end in row.waits_after_stops),
+        )
 
 
 def _periods_until(periods: Iterable[GpuPeriod], at: int) -> tuple[GpuPeriod, ...]:
-    return tuple(replace(each, end=at) if each.end is None else each for each in periods)
+    return tuple(replace(each, end=max(at, each.begin)) if each.end is None else each for each in periods)
 
 
 def _periods_from(periods: Iterable[GpuPeriod], at: int) -> tuple[GpuPeriod, ...]:

@@ -30,7 +30,7 @@ from ganger.history.gaps import has_lost_pods
 from ganger.report.job_index import JobIndex, OpenJobs
 from ganger.report.job_stops import with_stops
 from ganger.report.rows import CapacityStep, JobRow, MissingPast
-from ganger.report.rows_across_damage import join_rows, row_ended_in_span
+from ganger.report.rows_across_damage import RowBeforeSpan
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_parts import TrackedParts
@@ -97,8 +97,8 @@ class JobTracker:
         self._notes = self._handlers_by_type()
         self._signs = TrackedSigns(cluster, state, self._filing, self.follower)
         self._counts_stops = counts_stops
-        self._rows_before_span: dict[tuple[str, str], tuple[JobRow, int]] = {}
-        """By subject and uid, the row of a job before an unreadable span, and the time of the span's end."""
+        self._rows_before_span: dict[tuple[str, str], RowBeforeSpan] = {}
+        """By subject and uid, the rows that open jobs had before an unreadable span."""
         if saved is None and state.position:
             kept.begins = state.at
             self._load_initial_state(cluster)
@@ -127,16 +127,16 @@ class JobTracker:
         Afterwards it must not be saved as a checkpoint, which would lack these rows.
         """
         at = self.state.at
-        rows = {row.id: row for row in earlier.rows_of_open_jobs()}
+        rows = {row.id: RowBeforeSpan(row, earlier.state.at, at) for row in earlier.rows_of_open_jobs()}
         before = {(job.subject, job.uid): rows[job.id] for job in earlier._filing.jobs if job.id in rows}
         old_uids = _uids_in(earlier.state) - {job.uid for job in earlier._filing.jobs}
         for job in list(self._filing.jobs):
             if (row := before.pop((job.subject, job.uid), None)) is not None:
-                self._rows_before_span[job.subject, job.uid] = row, at
+                self._rows_before_span[job.subject, job.uid] = row
             elif job.uid and job.uid in old_uids:  # its row is closed, but its objects still exist
                 self._filing.remove_job(job)
                 self._kept.open.unsettled.pop(job.id, None)
-        self._kept.closed = [*earlier._kept.closed, *(row_ended_in_span(row, at) for row in before.values())]
+        self._kept.closed = [*earlier._kept.closed, *(row.ended_in_span() for row in before.values())]
         if earlier._kept.nodes.latest:
             self._nodes.continue_from(earlier._kept.nodes, at)
 
@@ -150,10 +150,8 @@ class JobTracker:
 
     def _build_row(self, job: TrackedJob) -> JobRow:
         row = self._build_own_row(job)
-        if (earlier := self._rows_before_span.get((job.subject, job.uid))) is None:
-            return row
-        before, span_end = earlier
-        return join_rows(before, row, span_end)
+        earlier = self._rows_before_span.get((job.subject, job.uid))
+        return row if earlier is None else earlier.joined_with(row)
 
     def _build_own_row(self, job: TrackedJob) -> JobRow:
         state, queue, namespace = self.state, job.queue, job.subject.split("/")[1]
@@ -371,5 +369,7 @@ class JobTracker:
 
 
 def _uids_in(state: State) -> set[str]:
-    records = (state.pods, state.groups, state.composites, *state.read_objects.values())
-    return {each.uid for by_key in records for each in by_key.values()}
+    uids = {pod.uid for pod in state.pods.values()}
+    uids.update(group.uid for group in (*state.groups.values(), *state.composites.values()))
+    uids.update(each.uid for by_key in state.read_objects.values() for each in by_key.values())
+    return uids

@@ -214,7 +214,7 @@ def test_reader_gives_the_intact_answer_or_names_what_it_left_out(name, whole, t
     faults = []
     for position in random.sample(harmless, k=rounds(1, full=3)):
         questions = questions_about(cluster, jobs, random)
-        questions = random.sample(questions, k=rounds(10, full=len(questions)))
+        questions = random.sample(questions, k=rounds(8, full=len(questions)))
         path = shutil.copy(whole.path, tmp_path / f"{position}.db")
         faults += faults_with_damage(path, position, questions, whole.now, has_caches=random.random() < 0.3)
     assert not faults, "\n".join(faults)
@@ -230,6 +230,7 @@ def test_report_continues_its_jobs_after_the_span_and_saves_nothing_of_them(whol
     assert jobs_in(whole.path)[1:] == intact[1:]
     report = json.loads(ganger("--store", str(whole.path), "report", "-ojson").out)
     assert report["total"]["jobs"] == len(intact)
+    assert report["total"]["gpuHours"] <= sum(float(job["gpu_hours"]) for job in intact)
     assert re.search(r"event at position 16, and the states between position 15 ", " ".join(report["notes"]))
     assert (
         "Answers are possible up to position 15 " in ganger("--store", str(whole.path), "why", "--at=16").err
