@@ -76,6 +76,7 @@ class SharedSearch:
     scope: Hashable
     """Searches of equal questions with an equal scope have the same answer."""
     position: int
+    """It answers the questions up to this position. Damage can end its period earlier."""
     looked_at: int
     finished_at: int = 0
     step: Step = field(default_factory=Step)
@@ -132,15 +133,15 @@ class SharedSearches:
                     return self._reuse_or_start(question, work, equal)
             work = prepare()
 
-    def owed_answer(self, question: Question) -> Changes | None:
-        """Return the newest whole answer that the reader has waited for, and has not yet got."""
+    def owed_search(self, question: Question) -> SharedSearch | None:
+        """Return the newest search whose whole answer the reader has waited for, and has not yet got."""
         for search in reversed(self._all_searches()):
             if (
                 search.answer is not None
                 and question.reader in search.owed_readers
                 and search.is_for(question)
             ):
-                return search.answer
+                return search
         return None
 
     def note_delivery(self, question: Question) -> None:
@@ -218,15 +219,16 @@ class SharedSearches:
             period.end.cluster.position,
         )
         for search in equal:
-            if search.answer is not None and search.scope == scope:
+            if search.answer is not None and search.scope == scope and search.position >= question.position:
                 return search
         self._make_room_for(question.reader)
+        position = max(period.until.position, question.position)
         for search in equal:
             # A continued question would take an older answer of the same position, and not the new answer.
-            if search.position == period.until.position or not self._is_recent(search):
+            if search.position == position or not self._is_recent(search):
                 self._searches.remove(search)
         place = self._turns.enter(question.reader)
-        search = SharedSearch(question, work, place, scope, period.until.position, self.now_us())
+        search = SharedSearch(question, work, place, scope, position, self.now_us())
         thread = threading.Thread(target=self._run, args=(search, work), name="changes", daemon=True)
         self._searches.append(search)
         self._threads = [*(each for each in self._threads if each.is_alive()), thread]

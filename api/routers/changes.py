@@ -175,10 +175,7 @@ class _Asker:
         )
 
     def _result_of(self, search: SharedSearch) -> Changes | GangerError:
-        if search.error is not None:
-            return search.error
-        assert search.answer is not None
-        return self._marked_if_older(search.answer)
+        return search.error or self._whole_answer(search)
 
     def _partial_answer(self, search: SharedSearch, work: ChangesSearch) -> Changes:
         """The whole answer of the search before, if the reader has waited for it, says more than a part."""
@@ -186,12 +183,15 @@ class _Asker:
         progress = SearchProgress(
             step=step.name, done=step.done, total=step.total, asked=self._question.position
         )
-        older = self._searches.owed_answer(self._question)
-        answer = work.answer_so_far() if older is None else self._marked_if_older(older)
+        older = self._searches.owed_search(self._question)
+        answer = work.answer_so_far() if older is None else self._whole_answer(older)
         return replace(answer, progress=progress)
 
-    def _marked_if_older(self, answer: Changes) -> Changes:
-        if answer.until.position >= self._question.position:
+    def _whole_answer(self, search: SharedSearch) -> Changes:
+        """Return the answer of a finished search, which says so if it is older than the question."""
+        answer = search.answer
+        assert answer is not None
+        if search.position >= self._question.position:
             return answer
         end = rfc3339(parse_rfc3339(answer.until.time))
         sentence = f"The events after {end} came after this search had begun. Ask again to examine them."

@@ -227,6 +227,17 @@ def test_restore_of_the_store_ends_the_search_of_the_lost_events(api, held, sqli
     held.wait_until_ended()
 
 
+def test_period_that_damage_ends_early_is_not_searched_again_and_again(api, held, monkeypatch):
+    cluster = api.served.cluster
+    query = f"until={cluster.position}"
+    monkeypatch.setattr(cluster, "last_readable_state", lambda position: cluster.state_at(position - 1))
+    asked = start(api, held, query)["progress"]["asked"]
+    add_event(api)
+    held.finish()
+    assert ask(api, f"{query}&asked={asked}", deadline=50)["unexamined"] == []
+    assert len(held.threads) == 1
+
+
 def test_prune_during_a_search_is_named(api, held):
     start(api, held)
     prune(api.served.cluster, api.served.cluster.position - 1)
