@@ -42,6 +42,21 @@ def pod_security_violations(spec: Json, level: str) -> list[str]:
     )
 
 
+def with_restricted_security_contexts(spec: Json) -> dict[str, Any]:
+    """Return a Pod's spec in which each container has a `securityContext` that meets all levels."""
+    context = {
+        "allowPrivilegeEscalation": False,
+        "capabilities": {"drop": ["ALL"]},
+        "runAsNonRoot": True,
+        "seccompProfile": {"type": "RuntimeDefault"},
+    }
+    filled = dict(spec)
+    for field in ("containers", "initContainers"):
+        if spec.get(field):
+            filled[field] = [{**each, "securityContext": context} for each in spec[field]]
+    return filled
+
+
 def _baseline_violations(spec: Json) -> Iterator[str]:
     yield from (field for field in ("hostNetwork", "hostPID", "hostIPC") if spec.get(field))
     if any("hostPath" in volume for volume in spec.get("volumes") or ()):

@@ -6,6 +6,7 @@ from typing import Final
 class Code:
     """The stable codes of findings in the JSON output, each of the form `stage.cause`."""
 
+    CONTROLLER_BETWEEN_RUNS: Final = "controller.betweenRuns"
     CONTROLLER_CHILD_FAILED: Final = "controller.childFailed"
     CONTROLLER_CHECK_FAILED: Final = "controller.checkFailed"
     CONTROLLER_CIRCLE: Final = "controller.circle"

@@ -1,12 +1,15 @@
-"""The next runs that a change of nodes or quotas would block."""
+"""The next runs that a change would block."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from ganger.domain.findings.phrase import Audience
-from ganger.domain.kube.kinds import DEVICE_TAINT_RULE
-from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.times import LATEST
+from ganger.domain.workloads.jobs.readers.batch import CronJobReader
+from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.read_kinds.policies import SERVICE_ACCOUNT
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.recent_versions import WEEK_US, is_dump
 from ganger.history.times.moments import Moment
@@ -14,13 +17,17 @@ from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
+from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
-_RESTRICTING_KINDS: Final = (RESOURCE_QUOTA.name, LIMIT_RANGE.name, DEVICE_TAINT_RULE.name)
+if TYPE_CHECKING:
+    from ganger.report.rows import JobRow
+    from ganger.why.operations.next_runs import BlockedRun, NextRuns
+
 _JOBS_NOT_READ: Final = (
-    "No next run was tested, since the jobs of the last seven days were not read in time."
+    "Only the next runs of CronJobs were tested, since the jobs of the last seven days were not read in time."
     " Give a longer deadline, or build the store's caches with `ganger db upgrade`."
 )
 
@@ -31,7 +38,7 @@ class BlockedNextRun(WhatIfPart, frozen=True, kw_only=True):
     job: str
     """The subject of the CronJob, or of the job's last run."""
     ran_once: bool
-    """Whether the job ran only once in seven days, so that there may be no next run."""
+    """Whether no further run is known to follow: the job ran only once in seven days, or in one sweep."""
     because: str
     """The main cause, in the words of `why`."""
 
@@ -41,38 +48,84 @@ def runs_blocked_by_change(
     moment: Moment,
     forks: Sequence[Fork],
     outcomes: Sequence[RequestOutcome],
+    affected: Container[str],
     late: Callable[[], bool],
 ) -> tuple[tuple[BlockedNextRun, ...], tuple[str, ...]]:
-    """Return the next runs that only the changed fork blocks, and sentences about what was not tested."""
-    if not any(map(_may_block_runs, outcomes)) or is_dump(parent, forks[0].state):
-        return (), ()
-    from ganger.report.projection import ProjectionStopped, build_projection
-    from ganger.why.operations.next_runs import blocked_cron_runs, blocked_next_runs
+    """Return the next runs that only the changed fork blocks, and sentences about what was not tested.
 
-    try:
-        rows = build_projection(parent, moment.now - WEEK_US, moment.now, late).jobs
-    except ProjectionStopped:
-        return (), (_JOBS_NOT_READ,)
+    The `affected` jobs are in the answer already, so only those that repeat are named again.
+    """
+    has_past = not is_dump(parent, forks[0].state)
+    if not (has_past or forks[0].state.read_objects.get(CronJobReader.declared.name)):
+        return (), ()
+    if all(_is_harmless(each, case_in_fork(forks[1], NO_JOB)) for each in outcomes):
+        return (), ()
+    from ganger.why.operations.next_runs import blocked_cron_runs
+
     logged = Case(parent, parent.state_at(moment.position), moment.now, NO_JOB)
     without, changed = (replace(case_in_fork(fork, NO_JOB), original=logged) for fork in forks)
+    results = [blocked_cron_runs(logged, SearchBudget(None, late), forks=(without, changed))]
+    if has_past:
+        results.append(_blocked_runs_of_past_jobs(logged, (without, changed), late))
     edited = {f"{each.kind.name}/{each.key}" for each in outcomes}
-    of_cron_jobs = blocked_cron_runs(logged, SearchBudget(None, late), forks=(without, changed))
-    runs = blocked_next_runs(logged, rows, SearchBudget(None, late), forks=(without, changed))
-    blocked = (
-        BlockedNextRun(
-            job=run.job.subject,
-            ran_once=run.ran_once,
-            because=Audience(run.job.namespace).render(run.cause.summary),
-        )
-        for run in (*of_cron_jobs.blocked, *runs.blocked)
-        if run.job.subject not in edited
-    )
-    return tuple(blocked), (*of_cron_jobs.unexamined, *runs.unexamined)
+    blocked = [
+        _render_run(run)
+        for result in results
+        for run in result.blocked
+        if run.job.subject not in edited and not (run.ran_once and run.job.subject in affected)
+    ]
+    untested = [sentence for result in results for sentence in result.unexamined]
+    untested += _doubts_about_trimmed_pods(results[-1].with_trimmed_pods, outcomes, without, changed)
+    return tuple(blocked), tuple(untested)
 
 
-def _may_block_runs(outcome: RequestOutcome) -> bool:
+def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:
+    """Whether the object is as before, or is a new job that ends. Such a job only makes other jobs wait."""
     kind = outcome.kind
-    if outcome.change == "created":
-        return kind.name in _RESTRICTING_KINDS
-    is_of_job = kind.name in (*SCHEDULED_KINDS, "Workload") or is_job_kind(kind.qualified_name)
-    return outcome.change != "unchanged" and not is_of_job
+    is_job = is_job_kind(kind.qualified_name)
+    if outcome.change != "created" or not (is_job or kind.traits.belongs_to_job):
+        return outcome.change == "unchanged"
+    if is_job and readers_in(changed.state)[kind.qualified_name].is_service:
+        return False
+    if not (is_job or kind.name in SCHEDULED_KINDS):
+        return True
+    pods = changed.for_other_job(Ref.parse(f"{kind.name}/{outcome.key}")).job.pods
+    return all(pod_will_end(changed, pod) for pod in pods)
+
+
+def _blocked_runs_of_past_jobs(
+    logged: Case, forks: tuple[Case, Case], late: Callable[[], bool]
+) -> "NextRuns":
+    from ganger.report.projection import ProjectionStopped, build_projection
+    from ganger.why.operations.next_runs import NextRuns, blocked_next_runs
+
+    try:
+        rows = build_projection(logged.cluster, logged.now - WEEK_US, logged.now, late).jobs
+    except ProjectionStopped:
+        return NextRuns(unexamined=(_JOBS_NOT_READ,))
+    return blocked_next_runs(logged, rows, SearchBudget(None, late), forks=forks)
+
+
+def _render_run(run: "BlockedRun") -> BlockedNextRun:
+    from ganger.why.answer.concluding import main_detail_of
+
+    phrases = filter(None, (run.cause.summary, main_detail_of(run.cause)))
+    because = "; ".join(map(Audience(run.job.namespace).render, phrases))
+    return BlockedNextRun(job=run.job.subject, ran_once=run.ran_once, because=because)
+
+
+def _doubts_about_trimmed_pods(
+    runs: Sequence["JobRow"], outcomes: Sequence[RequestOutcome], without: Case, changed: Case
+) -> Iterator[str]:
+    from ganger.why.checks.creation.pod_security import level_in_label
+    from ganger.why.next_runs.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
+
+    for outcome in outcomes:
+        doubt = None
+        if outcome.kind.name == NAMESPACE.name:
+            before, after = (level_in_label(each, outcome.key) for each in (without, changed))
+            doubt = doubt_of_new_level(outcome.key, before, after)
+        elif outcome.kind.name == SERVICE_ACCOUNT.name and outcome.object is None:
+            doubt = doubt_of_deleted_account(Ref.parse(f"{SERVICE_ACCOUNT.name}/{outcome.key}"))
+        if doubt is not None and (sentence := doubt.describe(runs, LATEST)):
+            yield sentence

@@ -5,12 +5,14 @@ from itertools import chain
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import NAMESPACE, POD_GROUP, Kind, find_kind
+from ganger.domain.kube.kinds import NAMESPACE, POD_GROUP, Kind, find_kind, not_found_error
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import Payload
+from ganger.domain.log.events import ObjectGone, Payload
+from ganger.domain.workloads.registry import READ_KINDS
 from ganger.history.lookup.absent_gangs import find_declaration
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.why.case.case import Case
 from ganger.why.trial.job_removal import JobObjects, collect_garbage, objects_of_job, removal_events
 from ganger.worker.batch import RequestOutcome
@@ -18,8 +20,8 @@ from ganger.worker.cluster import Cluster
 
 
 def parse_kind_to_delete(word: str) -> Kind:
-    """Return the built-in Kind that the user named; any other name is taken as a job kind."""
-    return find_kind(word) or _ad_hoc_job_kind(word)
+    """Return the built-in or recorded Kind that the user named; any other name is taken as a job kind."""
+    return find_kind(word) or find_recorded_kind(word) or _ad_hoc_job_kind(word)
 
 
 def job_of_gang_without_pods(cluster: Cluster, kind: Kind, key: str) -> Ref | None:
@@ -41,6 +43,9 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
         if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one retains its objects
             outcomes += _delete_jobs(cluster, all_jobs(cluster, cluster.state, key))
             _delete_groups_in(cluster, key)
+        if find_recorded_kind(kind.name) is not None:
+            outcomes.append(_delete_recorded_object(cluster, kind, key))
+            continue
         job = job_of_gang_without_pods(cluster, kind, key)
         if job is None and find_kind(kind.name) is not None:
             objects.append((kind, key))
@@ -54,6 +59,16 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
         else:
             raise NotFound(f"{found.kind.lower()}/{found.key} is deleted already", name=name)
     return outcomes + (cluster.delete(objects) if objects else [])
+
+
+def _delete_recorded_object(cluster: Cluster, kind: Kind, key: str) -> RequestOutcome:
+    """Delete a quota, a queue or the like. Volcano and KAI both have the kind Queue."""
+    namesakes = (each.kind for each in READ_KINDS if each.kind.name == kind.name)
+    for each in (kind, *namesakes):
+        if stored := cluster.state.read_objects.get(each.qualified_name, {}).get(key):
+            cluster.append([ObjectGone(key=key, kind=each.qualified_name, uid=stored.uid)], actor=USER)
+            return RequestOutcome(each, key, "deleted", None)
+    raise not_found_error(kind, key.rpartition("/")[2])
 
 
 def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:

@@ -176,7 +176,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     dry_run: DryRun | UnsetType = UNSET
     """What the API server says of the manifests. Left out for a simulated cluster."""
     next_runs: tuple[BlockedNextRun, ...] = ()
-    """The next runs that a change of nodes or quotas would block. Only a log or a store has past runs."""
+    """The next runs that the change would block. In a dump, only those of CronJobs are tested."""
     untested_next_runs: tuple[str, ...] = ()
     """Sentences about the next runs that were not tested, as after the deadline."""
     assumed: tuple[str, ...] | UnsetType = UNSET
@@ -333,7 +333,8 @@ def whatif(
     remedied = _add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)
     submitted = tuple(replace(job, findings=mark_repeats(job.findings)) for job in remedied)
     ends = min(ends, time.monotonic() + deadline_s * _SHARE_FOR_NEXT_RUNS)
-    blocked, untested = runs_blocked_by_change(parent, moment, forks, outcomes, is_past_deadline)
+    affected = {each.job for each in answer.jobs}
+    blocked, untested = runs_blocked_by_change(parent, moment, forks, outcomes, affected, is_past_deadline)
     answer = replace(answer, submitted=submitted, next_runs=blocked, untested_next_runs=untested)
     if skipped_events():
         answer = replace(answer, not_watched=describe_gaps_at(parent, start))

@@ -28,6 +28,7 @@ from ganger.why.answer.explanation import AppliedRules, Explanation
 from ganger.why.answer.outlook import with_outlook
 from ganger.why.answer.status import first_finding_with_code
 from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.cron_runs import is_cron_job
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -85,20 +86,24 @@ def why_job(
     position: int | None = None,
     now: int | None = None,
     level: int = 1,
-    budget: _Budget = None,
+    budget: SearchBudget | None = None,
     sees: Callable[[str], bool] = always_visible,
 ) -> Explanation:
     """Explain why the job `ref` has not started; if it is deleted, first why it waited until then.
 
-    The other arguments are those of `why`.
+    Of a CronJob without an active run, also judge the next run. The other arguments are those of `why`.
     """
     with (
         asking_about_moment(cluster),
         _state_and_time_to_answer(cluster, position, now, lambda state: True) as (state, at),
     ):
-        return _build_explanation(
-            cluster, state, at, job_conclusions(Case(cluster, state, at, ref, level), budget), sees
-        )
+        case = Case(cluster, state, at, ref, level)
+        concluded = job_conclusions(case, budget)
+        if is_cron_job(case):
+            from ganger.why.next_runs.between_runs import with_next_run
+
+            concluded = with_next_run(case, concluded, budget)
+        return _build_explanation(cluster, state, at, concluded, sees)
 
 
 def search_budget(

@@ -109,6 +109,7 @@ class Conclusions:
     job: JobCounts | None = None
     started: bool | None = None
     outlook: Outlook | UnsetType = UNSET
+    next_run_can_start: bool | UnsetType | None = UNSET
     comparison: VerdictComparison = VerdictComparison()
     admission: Admission | None = None
     wait: WaitSummary = field(default_factory=WaitSummary)
@@ -148,6 +149,7 @@ def build_explanation(
         titles=concluded.titles or UNSET,
         started=concluded.started,
         outlook=concluded.outlook,
+        next_run_can_start=concluded.next_run_can_start,
         findings=mark_repeats(render_finding(each, audience) for each in concluded.findings),
         warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
         stops=render_stops(concluded.stops.known, audience),

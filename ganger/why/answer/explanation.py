@@ -238,6 +238,9 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     """Whether the job has started. None if ganger cannot tell."""
     outlook: Outlook | UnsetType = UNSET
     """Whether waiting can be enough for a job that has not started."""
+    next_run_can_start: bool | UnsetType | None = UNSET
+    """For a CronJob without an active run: whether its next run can start or wait its turn. None if ganger
+    cannot tell. If the main cause is that of the next run, `started` is False."""
     findings: tuple[ShownFinding, ...] = ()
     """The causes, the main cause first."""
     titles: dict[str, str] | UnsetType = UNSET

@@ -94,7 +94,7 @@ def _state_with_outlook(answer: Brief, main: ShownFinding, state: str) -> str:
         return f"{stop}, and {outlook}" if answer.job else f"{state}; it {stop}, and {outlook}"
     if is_stuck and answer.job is None and answer.placed:
         return state
-    outlook = "cannot start" if is_stuck else standing
+    outlook = standing or ("cannot start" if is_stuck else "")
     if not outlook:
         return state
     return outlook if answer.job else f"{state}, and {outlook}"

@@ -18,7 +18,6 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "suspended.ScaledToZeroCheck",
         "cron_jobs.MissedRunsCheck",
         "cron_jobs.CronJobHasNoJobCheck",
-        "cron_jobs.BetweenRunsCheck",
         "not_understood.ManagedByOtherControllerCheck",
         "not_understood.UnreadOrUnparsedJobCheck",
         "not_understood.MissingTemplateSourceCheck",

@@ -8,14 +8,18 @@ from ganger.why.next_runs.resubmission import Resubmission, TestedRun
 
 def active_cron_jobs(case: Case) -> list[Ref]:
     """Return the CronJobs that will create a Job, in the order of their keys."""
-    refs = []
-    for key, stored in sorted(case.state.read_objects.get(CRON_JOB.name, {}).items()):
-        manifest = stored.manifest
-        is_suspended = (manifest.get("spec") or {}).get("suspend")
-        if not is_suspended and "deletionTimestamp" not in manifest["metadata"]:
-            refs.append(Ref.parse(f"{CRON_JOB.kind.name}/{key}"))
-    gone = {each for each in {ref.namespace for ref in refs} if is_namespace_gone(case, each)}
-    return [ref for ref in refs if ref.namespace not in gone]
+    keys = sorted(case.state.read_objects.get(CRON_JOB.name, {}))
+    refs = (Ref.parse(f"{CRON_JOB.kind.name}/{key}") for key in keys)
+    return [ref for ref in refs if will_create_jobs(case, ref)]
+
+
+def will_create_jobs(case: Case, cron_job: Ref) -> bool:
+    """Return False for a CronJob that is suspended, or is being deleted, also with its namespace."""
+    manifest = case.state.read_objects[CRON_JOB.name][cron_job.key].manifest
+    if (manifest.get("spec") or {}).get("suspend") or "deletionTimestamp" in manifest["metadata"]:
+        return False
+    namespace = cron_job.namespace
+    return not case.cached(lambda _: is_namespace_gone(case, namespace), (is_namespace_gone, namespace))
 
 
 def judge_next_run(case: Case, cron_job: Ref) -> TestedRun:

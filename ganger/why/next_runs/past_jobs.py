@@ -5,13 +5,14 @@ A week can have thousands of jobs. So their histories are read in pages, and onl
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from msgspec.json import encode
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.jobs.readers.batch import CronJobReader
@@ -41,6 +42,7 @@ from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.worker.object_views import record_of
 
 CRON_JOB: Final = CronJobReader.declared
+_RUNS_OF_REPEATING_JOB: Final = 3
 _PAGE: Final = 200
 _PROMPT_US: Final = 10 * SECOND
 _TYPES_WITH_OBJECTS: Final = ("Added", "GroupUpdated", "Deleted", "ObjectObserved", "ObjectGone")
@@ -48,11 +50,15 @@ _OTHER_SERVICES: Final = ("DaemonSet", "Node", "RayService", "ReplicaSet", "Repl
 
 
 class PastJob(NamedTuple):
-    """A job that may run again. `last_run` is None for a CronJob, whose template is the next run."""
+    """A job that may run again. `last_run` is its last run that started, and may still run.
+
+    A CronJob has neither that run nor `runs`, since its template is the next run.
+    """
 
     ref: Ref
     last_run: JobRow | None
     ran_once: bool = False
+    runs: Sequence[JobRow] = ()
 
 
 class _Named(NamedTuple):
@@ -62,25 +68,74 @@ class _Named(NamedTuple):
     likeness: Hashable
 
 
+class _Series(NamedTuple):
+    """The runs of one job, the oldest first. It `repeats` if another run is to be expected."""
+
+    runs: list[JobRow]
+    repeats: bool
+
+
 def equal_past_jobs(
     case: Case, rows: Iterable[JobRow], sees: Callable[[str], bool], stop: Callable[[], None]
 ) -> list[list[PastJob]]:
-    """Return the jobs of the week that have no run now, in lists of equal jobs. CronJobs are left out.
+    """Return the jobs that have run in the week, in lists of equal jobs. CronJobs are left out.
 
     The lists with a job that repeats come first. `stop` raises an error to end the reading.
     """
-    by_series = _runs_by_series(case, rows, sees, stop)
-    equal: dict[Hashable, list[PastJob]] = defaultdict(list)
-    for series, names in by_series.items():
-        if series.kind == CRON_JOB.kind.name and CRON_JOB.name in case.state.read_objects:
+    by_likeness: dict[tuple[str, Hashable], list[_Series]] = defaultdict(list)
+    for ref, names in _runs_by_series(case, rows, sees, stop).items():
+        if ref.kind == CRON_JOB.kind.name and CRON_JOB.name in case.state.read_objects:
             continue
-        last, likeness = _last_start_among(case, names)
-        runs = [row for each in names for row in each.rows]
-        if last is not None and not any(is_under_way(case, row) for row in runs):
-            ran_once = series.kind not in JOB_CREATOR_KINDS and len(runs) == 1
-            equal[series.namespace, likeness].append(PastJob(last.ref, last, ran_once))
-    kept = (jobs for jobs in equal.values() if not is_namespace_gone(case, jobs[0].ref.namespace))
-    return sorted(kept, key=lambda jobs: all(job.ran_once for job in jobs))
+        runs = sorted((row for each in names for row in each.rows), key=_order_of)
+        last = _last_start_among(case, runs) or runs[-1]
+        likeness = next(each.likeness for each in names if each.rows[0].ref == last.ref)
+        repeats = ref.kind in JOB_CREATOR_KINDS or _has_successive_runs(case, runs)
+        by_likeness[ref.namespace, likeness].append(_Series(runs, repeats))
+    lists = []
+    for (namespace, _), equal in by_likeness.items():
+        jobs = list(_jobs_that_started(case, _with_successive_runs_joined(case, equal)))
+        if jobs and not is_namespace_gone(case, namespace):
+            lists.append(jobs)
+    return sorted(lists, key=lambda jobs: all(job.ran_once for job in jobs))
+
+
+def _has_successive_runs(case: Case, runs: Sequence[JobRow]) -> bool:
+    """Whether a run was created after the end of another. The runs of a parallel sweep were not."""
+    return any(_end_of(case, row) <= runs[-1].created for row in runs[:-1])
+
+
+def _with_successive_runs_joined(case: Case, equal: Sequence[_Series]) -> list[_Series]:
+    """Make one repeating job of equal single runs that have followed each other, whatever their names.
+
+    With `train-01` from 1:00 to 2:00, `train-02` from 3:00 to 4:00 and `train-03` from 5:00 on, there is one
+    job. A run that overlaps another equal run belongs to a sweep, and stays a job of its own.
+    """
+    singles = sorted(
+        (each.runs[0] for each in equal if len(each.runs) == 1 and not each.repeats), key=_order_of
+    )
+    successive = []
+    latest_end = 0
+    for row, following in zip_longest(singles, singles[1:]):
+        end = _end_of(case, row)
+        if latest_end <= row.created and (following is None or end <= following.created):
+            successive.append(row)
+        latest_end = max(latest_end, end)
+    if len(successive) < _RUNS_OF_REPEATING_JOB:
+        return list(equal)
+    joined = {row.id for row in successive}
+    return [_Series(successive, repeats=True), *(each for each in equal if each.runs[0].id not in joined)]
+
+
+def _end_of(case: Case, row: JobRow) -> int:
+    """Return the end of a run as it is known at the moment of `case`. Its row also knows later times."""
+    ended = row.lifecycle.ended
+    return ended if ended is not None and ended <= case.now else LATEST
+
+
+def _jobs_that_started(case: Case, series: Iterable[_Series]) -> Iterator[PastJob]:
+    for runs, repeats in series:
+        if (last := _last_start_among(case, runs)) is not None:
+            yield PastJob(last.ref, last, not repeats, runs)
 
 
 def is_namespace_gone(case: Case, namespace: str) -> bool:
@@ -98,11 +153,8 @@ def _started_in_week(case: Case, row: JobRow) -> bool:
     )
 
 
-def _last_start_among(case: Case, names: Iterable[_Named]) -> tuple[JobRow | None, Hashable]:
-    starts = [(row, each.likeness) for each in names for row in each.rows if _started_in_week(case, row)]
-    if not starts:
-        return None, None
-    return max(starts, key=lambda start: _order_of(start[0]))
+def _last_start_among(case: Case, runs: Iterable[JobRow]) -> JobRow | None:
+    return max((row for row in runs if _started_in_week(case, row)), key=_order_of, default=None)
 
 
 def _order_of(row: JobRow) -> tuple[int, int]:
@@ -132,7 +184,7 @@ def _runs_by_series(
         is_service = row.kind in _OTHER_SERVICES or ref.subject.startswith(SERVICE_PREFIXES)
         if not is_service and first_position_of(row) <= case.state.position and sees(ref.subject):
             by_name[ref].append(row)
-    last_runs = [_last_start_among(case, [_Named(runs, None)])[0] or runs[-1] for runs in by_name.values()]
+    last_runs = [_last_start_among(case, runs) or runs[-1] for runs in by_name.values()]
     last_runs.sort(key=first_position_of)
     histories = _Histories(case, stop)
     by_series = defaultdict(list)

@@ -12,10 +12,11 @@ from typing import Final, NamedTuple
 from msgspec import structs
 from msgspec.json import decode
 
+from ganger.domain.creation.pod_security import with_restricted_security_contexts
 from ganger.domain.errors import Refused
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -59,24 +60,29 @@ class TestedRun(NamedTuple):
     """The result for a next run. Only a run that cannot start has a `case`, on its copy, and `findings`.
 
     `doubt` says why ganger cannot tell. With `is_stand_in`, `case` is of a made-up job for bare Pods.
+    `unread` are the findings about kinds that were not read, for a run that passes all other checks.
     """
 
     case: Case | None = None
     findings: Sequence[Finding] = ()
     doubt: Phrase = ()
     is_stand_in: bool = False
+    unread: Sequence[Finding] = ()
 
     @property
     def cause(self) -> Finding | None:
         """The cause that the end of other jobs does not lift; None unless the run cannot start."""
+        return next(iter(self.shown_findings), None)
+
+    @property
+    def shown_findings(self) -> list[Finding]:
+        """The findings of a run that cannot start, with its `cause` first."""
         if self.case is None:
-            return None
+            return []
         prospect = prospect_of(self.case, self.findings)
-        cause = prospect.remains or self.findings[0]
-        if cause.shortage is None:
-            return cause
         as_submitted = [structs.replace(self.findings[0], status=Effect.BLOCKS), *self.findings[1:]]
-        return lasting_cause_first(self.case, as_submitted, prospect)[0]
+        findings = lasting_cause_first(self.case, as_submitted, prospect)
+        return [each for each in findings if each.topic is not Topic.NO_CAUSE]
 
 
 class Resubmission:
@@ -86,6 +92,8 @@ class Resubmission:
         self._logged = logged
         self._job = job
         self._run = None if job.last_run is None else LoggedRun(logged, job.last_run)
+        self.has_used_trimmed_pods = False
+        """Whether a test had only the run's Pods, which lack fields that admission reads."""
 
     @property
     def has_earlier_pods(self) -> bool:
@@ -93,16 +101,16 @@ class Resubmission:
 
     def test_on(self, cluster: Case) -> TestedRun:
         """Submit the run on a copy of `cluster`, which may be a changed copy itself."""
-        doubtful = TestedRun(doubt=_doubt_about_kept_jobs(replace(cluster, ref=self._job.ref)))
+        result = TestedRun(doubt=_doubt_about_kept_jobs(replace(cluster, ref=self._job.ref)))
         try:
             for tested in self._tests(cluster):
                 if tested.case is not None:
                     return tested
-                if tested.doubt:
-                    doubtful = tested
+                if tested.doubt or not result.doubt:
+                    result = tested
         except Refused as error:
             return TestedRun(doubt=(str(error),))
-        return doubtful
+        return result
 
     def _tests(self, cluster: Case) -> Iterator[TestedRun]:
         if (job := self._job_object) is not None:
@@ -180,6 +188,7 @@ class Resubmission:
             ]
         companions = run.deleted_companions([*pods, *groups])
         if cluster.state.observed is not None:
+            self.has_used_trimmed_pods = True
             yield self._test_creation(cluster, pods, companions)
         single = {canonical_json(_template_of(pod)): pod for pod in pods if pod.group is None}
         trial = cluster.trial()
@@ -268,8 +277,9 @@ def _judge(case: Case) -> TestedRun:
     left = [each for each in findings_left_for_job_alone(case, ()) if each.code != Code.SCHEDULING_MINIMUM]
     causes = [each for each in left if each.needs_change]
     doubts = [each for each in left if each.leaves_placement_open]
+    passed = TestedRun(unread=[each for each in left if each.is_about_unread])
     if not (causes or doubts):
-        return TestedRun()
+        return passed
     if not causes and _was_not_placed(case, doubts):
         return _doubtful(doubts[0])
     findings = [*causes, *(each for each in left if not each.needs_change)]
@@ -279,7 +289,7 @@ def _judge(case: Case) -> TestedRun:
     if prospect.outlook is Outlook.UNKNOWN:
         reason = prospect.doubt or next(iter(doubts), None) or prospect.remains or causes[0]
         return _doubtful(reason)
-    return TestedRun()
+    return passed
 
 
 def _was_not_placed(case: Case, doubts: Sequence[Finding]) -> bool:
@@ -318,10 +328,11 @@ def _template_of(pod: RunObject) -> Manifest:
 
 
 def _stand_in_job(ref: Ref, pods: Sequence[RunObject]) -> RunObject:
-    """Return a JobSet that needs `pods` all at once."""
+    """Return a JobSet that needs `pods` all at once. What the log lacks of them is taken to be allowed."""
     roles: list[Manifest] = []
-    for template, number in Counter(canonical_json(_template_of(pod)) for pod in pods).items():
-        spec = {"parallelism": number, "completions": number, "template": decode(template)}
+    for written, number in Counter(canonical_json(_template_of(pod)) for pod in pods).items():
+        template = {"spec": with_restricted_security_contexts(decode(written)["spec"])}
+        spec = {"parallelism": number, "completions": number, "template": template}
         roles.append({"name": f"pods{len(roles) or ''}", "replicas": 1, "template": {"spec": spec}})
     labels = pods[0].manifest["metadata"].get("labels") or {}
     manifest = {

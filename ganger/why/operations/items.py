@@ -25,7 +25,7 @@ class JobHarm(enum.StrEnum):
     """It could not start at an earlier time in the period."""
     NEXT_RUN = "nextRunCannotStart"
     IF_SUBMITTED_AGAIN = "cannotStartIfSubmittedAgain"
-    """It ran only once, so there may be no next run."""
+    """It is not known to repeat, so there may be no next run."""
     WAITS = "waits"
     """It waits at the end of the period, and would start at once without the change."""
 
@@ -99,7 +99,7 @@ class Changes(ChangesPart, frozen=True, kw_only=True):
     until: LogMoment
     """The end of the period."""
     any_hurt: bool
-    """Whether one of `operations` has hurt a job. A wait does not count, nor an ended job that ran once."""
+    """Whether one of `operations` has hurt a job. A wait does not count, nor a job that does not repeat."""
     operations: tuple[ListedOperation, ...]
     """The operations that have hurt a job, or all if that was asked for. The oldest is first."""
     other_operations: int = 0

@@ -32,6 +32,7 @@ from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.blame.operations import operations_since
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
+from ganger.why.next_runs.unrecorded_fields import admission_doubts
 from ganger.why.operations.deleted_jobs import deleted_jobs
 from ganger.why.operations.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 from ganger.why.operations.next_runs import NextRuns, blocked_cron_runs, blocked_next_runs
@@ -66,6 +67,8 @@ class _Account:
         if self.victims:
             return any(each.untested is None for each in self.victims.values())
         if self.is_suspect or search.was_cut_short or skipped_events():
+            return False
+        if any(change.identity in search.admission_doubts for change in self.operation.changes):
             return False
         return can_be_judged(self.operation, search.refusing_namespaces)
 
@@ -279,7 +282,10 @@ def _find_victims(period: Period, operations: Sequence[Operation], search: HarmS
     if rows is None:
         search.note_late("the stops, the next runs and the earlier waits")
         return
-    yield from _next_runs(period, blocked_next_runs(end, rows, budget, search.sees, on_progress), search)
+    runs = blocked_next_runs(end, rows, budget, search.sees, on_progress)
+    recent = filter(period.has_change_of, operations)
+    search.admission_doubts = admission_doubts(recent, runs.with_trimmed_pods)
+    yield from _next_runs(period, runs, search)
     yield from stuck.earlier(rows, past)
     if any(each.taken_back is None for each in operations):
         yield from delayed_jobs(period, stuck.waiting, search)

@@ -1,32 +1,30 @@
 """The next runs that cannot start: those of CronJobs, and of the jobs of the last seven days.
 
-`past_jobs.py` finds the jobs, and `resubmission.py` tests one of each list of equal jobs.
+In `ganger/why/next_runs/`, `past_jobs.py` finds the jobs, and `resubmission.py` tests one of each list of
+equal jobs.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
-from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.report.rows import JobRow
-from ganger.why.blame.search import CUT_SHORT, blame_of
+from ganger.why.answer.concluding import shown_findings_and_prospect
+from ganger.why.blame.search import CUT_SHORT
 from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.started import is_obviously_running
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.next_runs.blocked_run import RunBlame, blame_for_run, remedies_for_run
 from ganger.why.next_runs.cron_jobs import active_cron_jobs
-from ganger.why.next_runs.past_jobs import CRON_JOB, PastJob, equal_past_jobs
-from ganger.why.next_runs.resubmission import Resubmission, TestedRun, without_stuck_jobs
-from ganger.why.remedies.proving import with_remedies
-from ganger.why.remedies.unsubmitted_jobs import (
-    adapt_to_unsubmitted_job,
-    commands_to_manifest_edits,
-    fork_only_objects,
-)
+from ganger.why.next_runs.past_jobs import PastJob, equal_past_jobs, is_under_way
+from ganger.why.next_runs.resubmission import Resubmission, TestedRun
 from ganger.why.trial.trial import budget_interrupts_cel
 
 NONE_TESTED: Final = "No next run was tested before the deadline."
@@ -35,50 +33,33 @@ _MOST_NAMES: Final = 3
 
 @dataclass(frozen=True)
 class BlockedRun:
-    """A next run that cannot start. `job` is the CronJob, or the last run.
-
-    `case` is the submitted job on its copy. Equal jobs share it, with the `findings` and the `blame`.
-    """
+    """A next run that cannot start. `job` is the CronJob, or the last run. Equal jobs share `tested`."""
 
     job: Ref
     ran_once: bool
-    case: Case
-    findings: Sequence[Finding]
-    blame: Blame
+    tested: TestedRun
+    blamed: RunBlame
     test_again: Callable[[], TestedRun] = field(repr=False)
     shared_remedies: list[Remedy] = field(repr=False)
     """The first remedy of an equal job, once it is known, unless it is about that job."""
 
+    @property
+    def blame(self) -> Blame:
+        return self.blamed.blame
+
     @cached_property
     def cause(self) -> Finding:
         """The cause that the end of other jobs does not lift."""
-        cause = TestedRun(self.case, self.findings).cause
-        assert cause is not None
-        return cause
+        return self.tested.shown_findings[0]
 
     def first_remedy(self, budget: SearchBudget) -> Remedy | None:
         """Return the remedy that `why` would show first; None if there is none."""
         if self.shared_remedies:
             return self.shared_remedies[0]
-        remedy = self._search_first_remedy(budget)
+        remedy = next(iter(remedies_for_run(self.job, self.test_again(), self.blamed, budget).remedies), None)
         if remedy is not None and _is_about_cluster(remedy):
             self.shared_remedies.append(remedy)
         return remedy
-
-    def _search_first_remedy(self, budget: SearchBudget) -> Remedy | None:
-        tested = self.test_again()
-        if tested.case is None:
-            return None
-        case = replace(tested.case, level=1, common={})
-        found = with_remedies(case, tested.findings, budget, blame=self.blame)
-        remedies = found.remedies
-        if tested.is_stand_in:
-            remedies = [each for each in remedies if case.ref.subject not in each.subjects]
-        absent = set(fork_only_objects(case.job, State()))
-        remedies = [adapt_to_unsubmitted_job(case, each, absent) for each in remedies]
-        if self.job.kind == CRON_JOB.kind.name:
-            absent.discard(self.job)
-        return next(filter(None, (commands_to_manifest_edits(each, absent) for each in remedies)), None)
 
 
 def _is_about_cluster(remedy: Remedy) -> bool:
@@ -87,10 +68,14 @@ def _is_about_cluster(remedy: Remedy) -> bool:
 
 
 class NextRuns(NamedTuple):
-    """The blocked runs, those of jobs that ran once last, and a sentence for each untested part."""
+    """The blocked runs, those of jobs that ran once last, and a sentence for each untested part.
+
+    `with_trimmed_pods` are the last runs of the jobs that passed a test of only their recorded Pods.
+    """
 
     blocked: tuple[BlockedRun, ...] = ()
     unexamined: tuple[str, ...] = ()
+    with_trimmed_pods: tuple[JobRow, ...] = ()
 
 
 def blocked_cron_runs(
@@ -139,6 +124,7 @@ class _Search:
         self._without = None if forks is None else forks[0]
         self._cluster = case if forks is None else forks[1]
         self.blocked: list[BlockedRun] = []
+        self.with_trimmed_pods: list[JobRow] = []
         self.untested: dict[str, list[Ref]] = defaultdict(list)
 
     def test_all(
@@ -148,7 +134,9 @@ class _Search:
             on_progress(done, len(lists))
             self.test(equal)
         blocked = sorted(self.blocked, key=lambda run: (run.ran_once, run.job.key, run.job.kind))
-        return NextRuns(tuple(blocked), tuple(_describe_untested(self.untested)))
+        return NextRuns(
+            tuple(blocked), tuple(_describe_untested(self.untested)), tuple(self.with_trimmed_pods)
+        )
 
     def test(self, equal: Sequence[PastJob]) -> None:
         """Test the first of some equal jobs, and note the result for all."""
@@ -167,35 +155,35 @@ class _Search:
         run = Resubmission(self._case, equal[0])
         tested = run.test_on(self._cluster)
         if tested.case is None and not tested.doubt:
+            if run.has_used_trimmed_pods:
+                self.with_trimmed_pods += filter(None, (job.last_run for job in equal))
             return ""
         if self._without is not None and run.test_on(self._without).case is not None:
             return ""
         if tested.case is None:
             return Audience(equal[0].ref.namespace, self._sees).render(tested.doubt)
-        blame = self._blame(tested)
-        ends_stuck_jobs = False
-        if not blame.changes and self._without is None:
-            hidden = self._blame(without_stuck_jobs(tested))
-            ends_stuck_jobs = bool(hidden.changes)
-            blame = hidden if hidden.changes or hidden.limits else blame
+        blamed = RunBlame()
+        if self._without is None:
+            equal = [job for job in equal if not _has_stuck_run(self._case, job)]
+            if not equal:
+                return ""
+            blamed = blame_for_run(tested, self._case, self._budget)
         remedies: list[Remedy] = []
         repeats = run.has_earlier_pods
         for job in equal:
-            test_again = partial(self._test_again, job, ends_stuck_jobs)
+            test_again = partial(Resubmission(self._case, job).test_on, self._cluster)
             ran_once = job.ran_once and not repeats
-            self.blocked.append(
-                BlockedRun(job.ref, ran_once, tested.case, tested.findings, blame, test_again, remedies)
-            )
-        return CUT_SHORT if CUT_SHORT in blame.limits else ""
+            self.blocked.append(BlockedRun(job.ref, ran_once, tested, blamed, test_again, remedies))
+        return CUT_SHORT if CUT_SHORT in blamed.blame.limits else ""
 
-    def _blame(self, tested: TestedRun) -> Blame:
-        if tested.case is None or self._without is not None:
-            return Blame()
-        return blame_of(tested.case, tested.findings, self._budget, logged_in=self._case)
 
-    def _test_again(self, job: PastJob, ends_stuck_jobs: bool) -> TestedRun:
-        tested = Resubmission(self._case, job).test_on(self._cluster)
-        return without_stuck_jobs(tested) if ends_stuck_jobs else tested
+def _has_stuck_run(case: Case, job: PastJob) -> bool:
+    """Whether the job's newest run that has not ended cannot start. That run is then named in its place."""
+    present = next((row.ref for row in reversed(job.runs) if is_under_way(case, row)), None)
+    if present is None or is_obviously_running(of_run := case.for_other_job(present)):
+        return False
+    _, prospect = shown_findings_and_prospect(of_run, findings_of(of_run))
+    return prospect is not None and prospect.outlook is Outlook.STUCK
 
 
 def _describe_untested(jobs_by_reason: Mapping[str, Sequence[Ref]]) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """The jobs that were hurt, and the limits of the search for them."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, TypeAlias, TypeVar
 
@@ -57,6 +57,8 @@ class HarmSearch:
         self.sentences: list[str] = []
         self.undecided: list[Ref] = []
         self.refusing_namespaces: set[str] = set()
+        self.admission_doubts: dict[Hashable, str] = {}
+        """By the identity of a change: a sentence about the next runs on which its effect is not known."""
         self.was_cut_short = False
         self.unrepeated_preemptions: dict[str, None] = {}
         self.ended_waits: dict[str, None] = {}
@@ -101,6 +103,7 @@ class HarmSearch:
         yield from self.sentences
 
     def notes(self) -> Iterator[str]:
+        yield from dict.fromkeys(self.admission_doubts.values())
         if self.unrepeated_preemptions:
             jobs = first_few(list(self.unrepeated_preemptions))
             yield f"ganger could not repeat a preemption of {jobs}, so it has tested no change for that."

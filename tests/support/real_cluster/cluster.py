@@ -29,6 +29,7 @@ NAME_LABEL = "pod-group.scheduling.sigs.k8s.io/name"
 MINIMUM_LABEL = "pod-group.scheduling.sigs.k8s.io/min-available"
 
 _PATHS = {
+    "CronJob": "/apis/batch/v1/namespaces/default/cronjobs",
     "Job": "/apis/batch/v1/namespaces/default/jobs",
     "Pod": "/api/v1/namespaces/default/pods",
     "PodDisruptionBudget": "/apis/policy/v1/namespaces/default/poddisruptionbudgets",

@@ -3,7 +3,6 @@
 import pytest
 
 from ganger.domain.kube.times import SECOND
-from ganger.why.answer.headline import secondary_findings
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod
@@ -62,13 +61,6 @@ def test_cron_job_that_misses_runs_is_listed_as_unstarted_with_its_cause(now, sp
 )
 def test_a_cron_job_on_time_has_started(now, spec):
     assert answer(after_a_run(now, **spec), ASKED).started
-
-
-@pytest.mark.parametrize("goes_on", [False, True])
-def test_an_answer_between_two_runs_says_that_it_is_about_the_last_run(goes_on):
-    told = answer(after_a_run("00:30:00", goes_on=goes_on), ASKED)
-    lines = [(label, each.code) for label, each in secondary_findings(told)]
-    assert lines == ([] if goes_on else [("Not checked", "controller.betweenRuns")])
 
 
 def test_no_run_is_missed_after_the_log_ends():

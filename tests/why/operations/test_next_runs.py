@@ -40,11 +40,15 @@ def node(index, gpus=8):
     return made
 
 
+def cordoned(index):
+    return node(index) | {"spec": {"unschedulable": True}}
+
+
 class Record:
     """What a watch reports. Each step takes ten minutes."""
 
     def __init__(self, folder):
-        self._folder = folder
+        self.folder = folder
         self._steps = count(1)
         self.changes = []
         self.see("ADDED", *map(node, range(3)), thing("Namespace", "team", namespace=""))
@@ -75,7 +79,7 @@ class Record:
 
     @contextmanager
     def next_runs(self, budget=None, back=0, **options):
-        with observed(self._folder, self.changes, declarations=OWN_KINDS) as cluster:
+        with observed(self.folder, self.changes, declarations=OWN_KINDS) as cluster:
             state = cluster.state_at(cluster.position - back)
             case = Case(cluster, state, state.at, NO_JOB)
             budget = budget or SearchBudget()
@@ -191,14 +195,19 @@ def install_kueue(record):
     )
 
 
-@pytest.mark.slow(ci_one_in=12)
+@pytest.mark.slow(ci_one_in=13)
+@pytest.mark.parametrize("still_runs", [False, True])
 @pytest.mark.parametrize("kind", SAMPLES)
-def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(record, kind):
+def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(record, kind, still_runs):
     sample = SAMPLES[kind](3, 8)
     text = json.dumps([*sample.written, *sample.children])
     objects = json.loads(text.replace('"completions"', '"completionMode": "Indexed", "completions"'))
-    record.run(objects, stays=("CronJob", "JobKind", "ClusterTrainingRuntime"))
-    record.see("DELETED", node(2))
+    if still_runs:
+        record.start(objects)
+        record.see("MODIFIED", cordoned(2))
+    else:
+        record.run(objects, stays=("CronJob", "JobKind", "ClusterTrainingRuntime"))
+        record.see("DELETED", node(2))
     assert record.blocked(back=1) == {}
     assert record.blocked() == ({} if kind.startswith(SERVICES) else {"train": {"n2"}})
 
@@ -235,7 +244,112 @@ def test_jobs_that_share_a_gang_are_tested_with_the_whole_gang(record):
     assert record.blocked() == {"a": {"n2"}, "b": {"n2"}}
 
 
-def test_a_job_that_only_waits_or_has_a_run_is_not_blocked(record):
+@pytest.mark.slow(one_in=4, ci_one_in=2)
+@pytest.mark.parametrize("gang", GANGS)
+def test_a_gang_that_runs_has_a_next_run_too(record, gang):
+    record.start(gang())
+    record.see("MODIFIED", cordoned(2))
+    assert record.blocked(back=1) == {}
+    assert record.blocked() == {"train": {"n2"}}
+
+
+def next_runs_by_name(record):
+    with record.next_runs() as runs:
+        return {run.job.name: "once" if run.ran_once else "repeats" for run in runs.blocked}
+
+
+@pytest.mark.parametrize(
+    ("waves", "expected"),
+    [
+        pytest.param("mon tue wed", {"wed": "repeats"}, id="three in a row"),
+        pytest.param("mon tue", {"mon": "once", "tue": "once"}, id="two in a row"),
+        pytest.param("a,b,c", dict.fromkeys("abc", "once"), id="a sweep"),
+        pytest.param("a,b c,d e,f", dict.fromkeys("abcdef", "once"), id="a sweep in waves"),
+        pytest.param("mon a,b tue wed", {"wed": "repeats", "a": "once", "b": "once"}, id="both"),
+        pytest.param("s-bcdfg,s-hjklm,s-npqrs", {"s-npqrs": "once"}, id="a sweep with generated names"),
+    ],
+)
+@pytest.mark.parametrize("gang", [job, pytest.param(native_gang, marks=pytest.mark.slow)])
+def test_equal_runs_repeat_if_three_follow_each_other_whatever_their_names(record, gang, waves, expected):
+    for wave in waves.split():
+        record.run([each for name in wave.split(",") for each in gang(name)])
+    record.see("DELETED", node(2))
+    assert next_runs_by_name(record) == expected
+
+
+@pytest.mark.slow
+def test_runs_that_differ_are_no_repeating_job_and_a_third_run_counts_while_it_runs(record):
+    record.run(job("mon"))
+    record.run(job("other", priorityClassName="system-node-critical"))
+    record.run(job("tue"))
+    record.see("MODIFIED", cordoned(2))
+    assert next_runs_by_name(record) == dict.fromkeys(("mon", "other", "tue"), "once")
+    record.see("MODIFIED", node(2))
+    record.start(job("wed"))
+    record.see("MODIFIED", cordoned(2))
+    assert next_runs_by_name(record) == {"wed": "repeats", "other": "once"}
+
+
+def enforcing(level):
+    made = thing("Namespace", "team", namespace="")
+    del made["metadata"]["creationTimestamp"]
+    made["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": level}
+    return made
+
+
+def changes_of(record):
+    with observed(record.folder, record.changes) as cluster:
+        return list_changes(cluster, until=Moment(cluster.position, cluster.state.at), with_harmless=True)
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        pytest.param(("MODIFIED", enforcing("baseline")), "securityContext", id="baseline"),
+        pytest.param(("MODIFIED", enforcing("restricted")), "securityContext", id="restricted"),
+        pytest.param(("DELETED", thing("ServiceAccount", "robot")), "ServiceAccount robot", id="account"),
+    ],
+)
+def test_what_the_log_lacks_of_a_pod_is_neither_harm_nor_harmless(record, ganger, change, words):
+    record.see("ADDED", thing("ServiceAccount", "default"), thing("ServiceAccount", "robot"))
+    record.run(pods("task", 1))
+    how, changed = change
+    (record.folder / "before.jsonl").write_text("\n".join(map(json.dumps, record.changes)))
+    (record.folder / "change.json").write_text(json.dumps(changed))
+    record.see(how, changed)
+
+    answer = changes_of(record)
+    assert (answer.any_hurt, answer.unexamined, answer.operations[-1].tested) == (False, (), False)
+    (note,) = (each for each in answer.notes if "team/task-0 was not fully tested" in each)
+    assert words in note
+    option = (
+        ("-f", "change.json") if how == "MODIFIED" else ("--delete", "serviceaccount/robot", "-n", "team")
+    )
+    result = ganger("whatif", "--from", "before.jsonl", *option, "-o", "json")
+    assert result.code == 0, result.err
+    told = json.loads(result.out)
+    assert (told["nextRuns"], told["untestedNextRuns"]) == ([], [note])
+
+
+@pytest.mark.slow
+def test_a_pod_is_judged_by_the_fields_that_the_log_has(record):
+    record.run(pods("on-host", 1, hostNetwork=True))
+    record.see("MODIFIED", enforcing("baseline"))
+    assert record.blocked() == {"on-host-0": {"team"}}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("order", ["level, Pod", "Pod, lower level"])
+def test_a_pod_that_ran_under_a_level_leaves_no_doubt(record, order):
+    record.see("MODIFIED", enforcing("restricted"))
+    record.run(pods("task", 1))
+    if order == "Pod, lower level":
+        record.see("MODIFIED", enforcing("baseline"))
+    answer = changes_of(record)
+    assert (answer.any_hurt, answer.untested_operations) == (False, 0)
+
+
+def test_a_job_that_only_waits_is_not_blocked_and_a_stuck_run_stands_for_the_next(record):
     record.run(job("waits", 2))
     record.run(job("again-bcdfg"))
     record.start(job("runs", 2))
@@ -258,7 +372,7 @@ def test_a_group_that_stays_runs_again_with_its_last_pods(record):
     record.run(pods("second", 3, **member_of("train")))
     record.see("DELETED", node(2))
     with record.next_runs() as runs:
-        assert [(run.ran_once, len(run.case.job.pods)) for run in runs.blocked] == [(False, 3)]
+        assert [(run.ran_once, len(run.tested.case.job.pods)) for run in runs.blocked] == [(False, 3)]
 
 
 @pytest.mark.slow
@@ -558,3 +672,58 @@ def test_whatif_names_the_next_run_in_a_simulated_log(ganger, tmp_path, gang, is
     answer = json.loads(run("whatif", "--from", "log.jsonl", "--cordon", "n0", "-o", "json"))
     assert [each["job"].partition("/")[2] for each in answer["nextRuns"]] == ["team/train"]
     assert answer["untestedNextRuns"] == []
+
+
+def whatif_runs(record, ganger, *change):
+    (record.folder / "watch.jsonl").write_text("\n".join(map(json.dumps, record.changes)))
+    return json.loads(ganger("whatif", "--from", "watch.jsonl", *change, "-o", "json").out)["nextRuns"]
+
+
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize("still_runs", [True, False])
+def test_whatif_names_the_next_run_that_needs_a_deleted_storage_class(record, ganger, still_runs):
+    scratch = thing("StorageClass", "scratch", api="storage.k8s.io/v1", namespace="")
+    record.see("ADDED", scratch | {"provisioner": "disks", "volumeBindingMode": "WaitForFirstConsumer"})
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    volume = {"ephemeral": {"volumeClaimTemplate": {"spec": claim | {"storageClassName": "scratch"}}}}
+    (record.start if still_runs else record.run)(job(size=1, volumes=[{"name": "tmp", **volume}]))
+    (run,) = whatif_runs(record, ganger, "--delete", "storageclass/scratch")
+    assert run["job"] == "Job/team/train"
+    assert "scratch" in run["because"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("kind", "blocks"), [("Deployment", True), ("Job", False), ("Pod", True)])
+def test_whatif_names_the_next_run_whose_nodes_a_new_object_takes_for_good(record, ganger, kind, blocks):
+    record.run(job())
+    if kind == "Pod":
+        (new,) = pods("serve", 1, restartPolicy="Always")
+    else:
+        sample = next(each for each in SAMPLES if each.partition(".")[0] == kind)
+        new = json.loads(json.dumps(SAMPLES[sample](1, 8).written[0]).replace("train", "serve"))
+    (record.folder / "new.json").write_text(json.dumps(new))
+    runs = whatif_runs(record, ganger, "-f", "new.json")
+    assert [each["job"] for each in runs] == (["Job/team/train"] if blocks else [])
+
+
+def test_whatif_tests_the_cron_jobs_of_a_dump(ganger, tmp_path):
+    cron_job = new_job("CronJob", schedule="0 0 1 6 *", jobTemplate={"spec": job()[0]["spec"]})
+    dump = {"apiVersion": "v1", "kind": "List", "items": [*map(node, range(3)), cron_job]}
+    (tmp_path / "dump.json").write_text(json.dumps(dump))
+    assert (
+        "The next run of CronJob/team/train could not"
+        in ganger("whatif", "--from", "dump.json", "--drain", "n1").out
+    )
+
+
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize("deleted", ["localqueue/main", "clusterqueue/all"])
+def test_whatif_names_the_next_run_whose_queue_is_deleted(record, ganger, deleted):
+    install_kueue(record)
+    template = {"metadata": {"labels": QUEUED}, "spec": job(size=1)[0]["spec"]}
+    record.see("ADDED", new_job("CronJob", schedule="0 0 1 6 *", jobTemplate=template))
+    (run,) = whatif_runs(record, ganger, "--delete", deleted, "-n", "team")
+    assert deleted.partition("/")[2] in run["because"]
+    missing = ganger("whatif", "--from", "watch.jsonl", "--delete", f"{deleted}-2", "-n", "team")
+    assert missing.code == 2
+    assert "not found" in missing.err

@@ -7,13 +7,13 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object, kubectl_set_field
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.why.case.case import Case
-from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job, may_miss_runs
+from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
     kubectl_describe_remedy,
@@ -212,9 +212,16 @@ def _unreadable_schedule_finding(case: Case, top: JobPart, problem: str) -> Find
 
 
 class CronJobHasNoJobCheck(Check):
-    """A CronJob has no Job, no run is overdue, and its last run is not known to have succeeded."""
+    """A CronJob has no active run. `ganger/why/next_runs/between_runs.py` adds the finding on its next run.
 
-    codes = (Code.CONTROLLER_NO_JOB_YET,)
+    - `controller.noJobYet`: A CronJob has no Job, no run is overdue, and its last run is not known to have
+      succeeded.
+    - `controller.betweenRuns`: A CronJob has no active run, and ganger has submitted its next run on a
+      copy of the cluster. If that run cannot start, its cause leads the answer instead, unless the last run
+      has failed or runs were missed.
+    """
+
+    codes = (Code.CONTROLLER_NO_JOB_YET, Code.CONTROLLER_BETWEEN_RUNS)
 
     def applies(self, case: Case) -> bool:
         parts = case.job.parts
@@ -244,35 +251,5 @@ class CronJobHasNoJobCheck(Check):
             said=next(iter(case.kube_events_about(top.uid)), None),
             remedies=(
                 Remedy(kind=Fix.RUN_NOW, phrase=("create a Job from ", top.ref, " now"), commands=(command,)),
-            ),
-        )
-
-
-class BetweenRunsCheck(Check):
-    """The last run of a CronJob has succeeded, so it counts as started. Its next run may still be blocked.
-
-    See docs/reference/next-runs.md.
-    """
-
-    codes = ("controller.betweenRuns",)
-
-    def applies(self, case: Case) -> bool:
-        job = case.job
-        return is_cron_job(case) and case.forked_at is None and not (job.missing or job.pending or job.bound)
-
-    def run(self, case: Case) -> Iterator[Finding]:
-        top, *jobs = case.job.parts
-        has_ever_succeeded = "lastSuccessfulTime" in ((top.manifest or {}).get("status") or {})
-        have_jobs_succeeded = all(job.facts and job.facts.succeeded for job in jobs)
-        if may_miss_runs(case) or not (has_ever_succeeded and have_jobs_succeeded):
-            return
-        yield Finding(
-            code=self.codes[0],
-            status=Effect.UNKNOWN,
-            topic=Topic.NOTE,
-            summary=("whether its next run can start",),
-            clauses=(
-                ("its last run has succeeded",),
-                ("with a record, `ganger changes` tests the next run",),
             ),
         )

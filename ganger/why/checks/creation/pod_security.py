@@ -63,11 +63,19 @@ class PodSecurityCheck(TemplateCheck):
         return Objection((_enforced_level_clause(case, refusal.name), ("a Pod does not meet it",)), (remedy,))
 
 
-def _enforced_level(case: Case) -> str | None:
-    if (record := record_of(case.state, NAMESPACE.name, case.ref.namespace)) is None:
+def level_in_label(case: Case, namespace: str) -> str | None:
+    """Return the level that a namespace's label enforces; None without that label, or the namespace."""
+    if (record := record_of(case.state, NAMESPACE.name, namespace)) is None:
         return None
     labels = case.manifests_at([record.manifest])[record.manifest]["metadata"].get("labels") or {}
     level: str | None = labels.get(ENFORCE_LABEL)
+    return level
+
+
+def _enforced_level(case: Case) -> str | None:
+    if record_of(case.state, NAMESPACE.name, case.ref.namespace) is None:
+        return None
+    level = level_in_label(case, case.ref.namespace)
     if level is None and case.original is not None and _enforced_level(case.original):
         return "privileged"  # the refusal came from the label, which the copy does not have
     return level

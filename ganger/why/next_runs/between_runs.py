@@ -1,0 +1,130 @@
+"""`why` for a CronJob without an active run: the answer also judges its next run.
+
+A next run that cannot start leads the answer, unless the last run has failed, or runs were missed.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from msgspec import structs
+
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Effect, Finding, Outlook, Remedy, Topic
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.store.skipped_damage import dropped_at_damage
+from ganger.why.answer.conclusions import Conclusions, VerdictComparison
+from ganger.why.answer.shown_stops import StopConclusions
+from ganger.why.case.case import NO_JOB, Case
+from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job
+from ganger.why.checks.common.job_parts import unfinished_job_objects
+from ganger.why.checks.started import job_pod_counts
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.next_runs.blocked_run import RunBlame, blame_for_run, remedies_for_run
+from ganger.why.next_runs.cron_jobs import judge_next_run, will_create_jobs
+from ganger.why.next_runs.resubmission import TestedRun
+from ganger.why.remedies.proving import RemedyResults
+
+_STANDING: Final = "has no active run, and its next run cannot start"
+
+
+def with_next_run(case: Case, concluded: Conclusions, budget: SearchBudget | None) -> Conclusions:
+    """Return the Conclusions about a CronJob with those about its next run, if it has no active run."""
+    if not _is_between_runs(case):
+        return concluded
+    logged = replace(case, ref=NO_JOB)
+    tested = judge_next_run(logged, case.ref)
+    if tested.case is None:
+        return _with_run_that_may_start(case, concluded, tested)
+    blamed = RunBlame()
+    if budget is not None and case.level:
+        budget.scale_to_cluster(case.state)
+        with dropped_at_damage(), budget.catching_errors("changes to undo"):
+            blamed = blame_for_run(tested, logged, budget)
+    help_for_run = remedies_for_run(case.ref, tested, blamed, budget if case.level else None)
+    concluded = replace(
+        concluded,
+        next_run_can_start=False,
+        not_tried=tuple(dict.fromkeys((*concluded.not_tried, *help_for_run.not_tried))),
+        failures=tuple(dict.fromkeys((*concluded.failures, *help_for_run.failures))),
+    )
+    if any(each.is_blocking and each.code != Code.CONTROLLER_NO_JOB_YET for each in concluded.findings):
+        return _with_blocked_run_below(concluded, tested, help_for_run)
+    return _led_by_blocked_run(case, concluded, tested, blamed, help_for_run)
+
+
+def _is_between_runs(case: Case) -> bool:
+    if not is_cron_job(case) or not will_create_jobs(case, case.ref):
+        return False
+    runs = case.cached(cron_runs_or_error)
+    if not isinstance(runs, str) and runs.coming is None:
+        return False
+    has_unfinished_job = any(part.ref != case.ref for part, _ in unfinished_job_objects(case))
+    return not (has_unfinished_job or any(map(is_active, case.job.pods)))
+
+
+def _with_run_that_may_start(case: Case, concluded: Conclusions, tested: TestedRun) -> Conclusions:
+    if tested.doubt:
+        notes = [_finding_on_next_run(Effect.UNKNOWN, ("whether its next run can start",), (tested.doubt,))]
+    elif case.job.missing:
+        notes = []  # the checks have judged the Pods of its next Job
+    else:
+        summary = ("its next run can start, or wait its turn",)
+        notes = [_finding_on_next_run(Effect.CLEARED, summary, _due_clauses(case, "it"))]
+        notes += (structs.replace(each, topic=Topic.NOTE) for each in tested.unread)
+    can_start = None if tested.doubt else True
+    return replace(concluded, findings=(*concluded.findings, *notes), next_run_can_start=can_start)
+
+
+def _with_blocked_run_below(concluded: Conclusions, tested: TestedRun, found: RemedyResults) -> Conclusions:
+    """Add the next run as a further finding. It does not explain the last run, so it blames no change."""
+    cause = tested.shown_findings[0]
+    if any(each.code == cause.code and each.needs_change for each in concluded.findings):
+        return concluded
+    note = _finding_on_next_run(Effect.WOULD_BLOCK, ("its next run cannot start",), (cause.sentence,))
+    remedies = map(_for_next_run, found.remedies[:1])
+    return replace(concluded, findings=(*concluded.findings, note), remedies=(*concluded.remedies, *remedies))
+
+
+def _for_next_run(remedy: Remedy) -> Remedy:
+    return structs.replace(remedy, phrase=("for its next run, ", *remedy.phrase))
+
+
+def _led_by_blocked_run(
+    case: Case, concluded: Conclusions, tested: TestedRun, blamed: RunBlame, found: RemedyResults
+) -> Conclusions:
+    assert tested.case is not None
+    cause, *others = (structs.replace(each, remedies=()) for each in tested.shown_findings)
+    clauses = (*cause.clauses, *_due_clauses(case, "the next run"))
+    cause = structs.replace(cause, status=Effect.BLOCKS, standing=_STANDING, clauses=clauses)
+    return replace(
+        concluded,
+        status=replace(concluded.status, notes=(cause.sentence,)),
+        findings=(cause, *others),
+        remedies=found.remedies,
+        blame=blamed.blame,
+        job=structs.replace(job_pod_counts(case), wanted=tested.case.job.wanted),
+        started=False,
+        outlook=Outlook.STUCK,
+        comparison=VerdictComparison(cause.sentence),
+        stops=StopConclusions(),
+    )
+
+
+def _finding_on_next_run(status: Effect, summary: Phrase, clauses: Sequence[Phrase]) -> Finding:
+    return Finding(
+        code=Code.CONTROLLER_BETWEEN_RUNS,
+        status=status,
+        topic=Topic.NOTE,
+        summary=summary,
+        clauses=tuple(clauses),
+    )
+
+
+def _due_clauses(case: Case, run: str) -> tuple[Phrase, ...]:
+    runs = case.cached(cron_runs_or_error)
+    if isinstance(runs, str) or runs.coming is None:
+        return ()
+    return ((f"{run} is due at {rfc3339(runs.coming)}",),)

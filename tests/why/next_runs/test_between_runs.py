@@ -1,0 +1,74 @@
+"""`why` for a CronJob without an active run, in a cluster of one node."""
+
+from copy import deepcopy
+
+import pytest
+from msgspec import UNSET
+
+from ganger.domain.findings.finding import Outlook
+from ganger.why.answer.headline import secondary_findings
+from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod
+from support.questions.asking import answer
+from support.questions.creating import CREATED
+
+ASKED = "CronJob/team/train"
+LAST_RUNS = {
+    "succeeded": (condition("Complete"), "Succeeded"),
+    "failed": (condition("Failed"), "Failed"),
+    "runs": ({}, "Running"),
+}
+
+
+def cron_job_after(last_run, *, suspend=False, **pod_spec):
+    template = deepcopy(TEMPLATE)
+    template["spec"] |= pod_spec
+    status = {} if last_run == "none" else {"lastScheduleTime": CREATED}
+    if last_run in ("succeeded", "succeeded, and is gone"):
+        status["lastSuccessfulTime"] = CREATED
+    spec = {"schedule": "0 0 1 1 *", "suspend": suspend, "jobTemplate": {"spec": {"template": template}}}
+    cron_job = new_job("CronJob", status=status, **spec)
+    if last_run not in LAST_RUNS:
+        return [NODE, cron_job]
+    job_status, phase = LAST_RUNS[last_run]
+    job = batch_job("train-1", by=cron_job, status=job_status)
+    return [NODE, cron_job, job, pod("a", job, phase)]
+
+
+@pytest.mark.parametrize("last_run", ["succeeded", "succeeded, and is gone", "none"])
+def test_a_next_run_that_cannot_start_leads_the_answer_with_a_tested_remedy(last_run):
+    told = answer(cron_job_after(last_run, nodeSelector={"pool": "retired"}), ASKED, forks=50)
+    assert (told.started, told.outlook, told.next_run_can_start) == (False, Outlook.STUCK, False)
+    assert told.headline.startswith("CronJob team/train has no active run, and its next run cannot start: ")
+    assert "pool=retired" in told.findings[0].text
+    assert "2027-01-01T00:00:00Z" in told.findings[0].text
+    assert any(each.proved for each in told.would_help)
+
+
+def test_a_failed_last_run_leads_and_the_next_run_follows():
+    told = answer(cron_job_after("failed", nodeSelector={"pool": "retired"}), ASKED, forks=50)
+    assert (told.findings[0].code, told.next_run_can_start) == ("controller.childFailed", False)
+    (next_run,) = (each for _, each in secondary_findings(told) if each.code == "controller.betweenRuns")
+    assert next_run.text.startswith("its next run cannot start")
+    assert "pool=retired" in next_run.text
+
+
+def test_a_next_run_that_can_start_is_a_note_beside_what_was_not_read():
+    told = answer(cron_job_after("succeeded"), ASKED)
+    assert (told.started, told.next_run_can_start) == (True, True)
+    (note, *unread) = secondary_findings(told)
+    assert (note[0], note[1].summary) == ("Note", "its next run can start, or wait its turn")
+    assert "ResourceQuotas were not read" in " ".join(each.summary for _, each in unread)
+
+
+def test_a_doubt_is_named_and_leaves_the_job_started():
+    told = answer(cron_job_after("succeeded", schedulerName="other"), ASKED)
+    assert (told.started, told.next_run_can_start) == (True, None)
+    ((label, doubt),) = secondary_findings(told)
+    assert label == "Not checked"
+    assert "other" in doubt.text
+
+
+@pytest.mark.parametrize(("last_run", "suspend"), [("runs", False), ("succeeded", True)])
+def test_no_next_run_is_judged_during_a_run_or_a_suspension(last_run, suspend):
+    told = answer(cron_job_after(last_run, suspend=suspend, nodeSelector={"pool": "retired"}), ASKED)
+    assert told.next_run_can_start is UNSET
