@@ -106,6 +106,20 @@ def test_rules_between_pods_give_the_outlook_of_the_full_copy(others, rules, exp
         assert agreed_outlook(case) == expected
 
 
+@pytest.mark.parametrize(
+    ("rules", "is_enough"),
+    [({}, True), ({"topologySpreadConstraints": SPREAD}, False)],
+    ids=["plain", "spread"],
+)
+def test_job_that_has_no_pods_yet_is_judged_by_its_template(rules, is_enough):
+    job, _ = waiting_job("train", 4, **rules)
+    with case_of([*NODES, *running_job("x", 6, "a"), *running_job("y", 6, "b"), job], TRAIN) as case:
+        small = small_copy_for(case)
+        assert (small is not None) == is_enough
+        for copy in filter(None, (small, later_copies.copy_after_running_jobs(case))):
+            assert prospect.prospect_on(copy.case_of(case), ()).outlook is Outlook.WAITING
+
+
 def test_job_of_one_pod_frees_one_usable_node():
     nodes = [node("a", cpu=2), node("b"), node("c")]
     others = [*running_job("x", 2, "a"), *running_job("y", 6, "b"), *running_job("z", 6, "c")]

@@ -7,7 +7,7 @@ Further ends can harm some jobs, which therefore get no small copy. A Pod can lo
 needs, or the balance that its spread constraint needs. Kueue can choose another flavor, which has no nodes.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 
 from ganger.domain.findings.phrase import Ref
@@ -15,35 +15,45 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.outlook.later_copies import LaterCopy, copy_after_jobs, spared_jobs, users_among
 
 
 def small_copy_for(case: Case) -> LaterCopy | None:
     """Return a copy without the jobs on as many usable nodes as the job lacks Pods; None if it is no use."""
     job = case.job
-    if not job.pending or _may_suffer_from_further_ends(case):
+    waiting = _waiting_pods(case)
+    if not waiting or _may_suffer_from_further_ends(case, waiting):
         return None
-    lacking = _count_lacking_pods(case)
+    lacking = _count_lacking_pods(case, waiting)
     spared = spared_jobs(case)
     ended = _ending_jobs_among(case, job.bound, spared)  # their end changes the job itself
-    for jobs in islice(_ending_jobs_by_usable_node(case, spared), lacking):
+    for jobs in islice(_ending_jobs_by_usable_node(case, waiting, spared), lacking):
         ended += jobs
     ended = list(dict.fromkeys(ended))
     room = FreeRoom(case.state)
     room.subtract_pods(_bound_pods_of(case, ended), times=-1)
-    if room.count_fitting_pods(job.pending) < lacking:
+    if room.count_fitting_pods(waiting) < lacking:
         return None
     return copy_after_jobs(case, ended)
 
 
-def _may_suffer_from_further_ends(case: Case) -> bool:
+def _waiting_pods(case: Case) -> Sequence[Pod]:
+    """Return the Pods that need nodes, with those that are not created yet; none if any is unknown."""
+    job = case.job
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
-        return True
-    if case.job.missing:  # the rules of these Pods are not known yet
-        return True
+        return ()
+    if not job.missing:
+        return job.pending
+    planned = plan_job_with_all_pods(case).pods
+    is_complete = len(planned) == len(job.pending) + sum(role.number for role in job.missing)
+    return planned if is_complete else ()
+
+
+def _may_suffer_from_further_ends(case: Case, waiting: Sequence[Pod]) -> bool:
     tried_together = () if case.unit is None else case.unit.pods
-    return any(map(needs_other_pods, (*case.job.pods, *tried_together)))
+    return any(map(needs_other_pods, (*case.job.pods, *waiting, *tried_together)))
 
 
 def needs_other_pods(pod: Pod) -> bool:
@@ -51,20 +61,22 @@ def needs_other_pods(pod: Pod) -> bool:
     return bool(pod.spec.shape.spread or (terms and terms.affinity))
 
 
-def _count_lacking_pods(case: Case) -> int:
+def _count_lacking_pods(case: Case, waiting: Sequence[Pod]) -> int:
     job = case.job
     if job.pods_need_each_other is None:
         return 1
     if not job.needed:
-        return len(job.pending)
+        return len(waiting)
     return max(job.needed - len(job.bound), 1)
 
 
-def _ending_jobs_by_usable_node(case: Case, spared: Collection[Ref]) -> Iterator[list[Ref]]:
+def _ending_jobs_by_usable_node(
+    case: Case, waiting: Sequence[Pod], spared: Collection[Ref]
+) -> Iterator[list[Ref]]:
     """Yield the ending jobs of each node that has such jobs, and that a waiting Pod could use if empty."""
     empty_nodes = FreeRoom(case.state, is_empty=True)
     pods_by_node = case.state.bound_pods_by_node()
-    for node in empty_nodes.nodes_with_room(case.job.pending):
+    for node in empty_nodes.nodes_with_room(waiting):
         if jobs := _ending_jobs_among(case, pods_by_node.get(node, ()), spared):
             yield jobs
 
