@@ -20,6 +20,7 @@ MODULES = {
     "history": ("P17", "P18"),
     "blame": ("P153", "P154"),
     "changes": ("P200", "P201", "P202", "P203"),
+    "changes_of_day": ("P204", "P205"),
     "rejections": ("P150", "P151", "P152"),
     "rejection_causes": ("P220", "P221"),
     "steps": ("P210", "P211", "P212"),

@@ -20,7 +20,7 @@ from ganger.store.engine import open_store
 SWEEP_PODS: Final = 200
 _HOUR: Final = 3_600
 _DAY: Final = 24 * _HOUR
-_TEAMS: Final = [f"team-{letter}" for letter in "abcdefgh"]
+TEAMS: Final = [f"team-{letter}" for letter in "abcdefgh"]
 _FIXED_POOLS: Final = {"a100": 165, "h100": 90}
 _NO_DEADLINE: Final = ("--deadline", "999")
 _BY_CAUSE: Final = ("rejections", "-A", "--by", "cause", "-o", "json", *_NO_DEADLINE)
@@ -28,7 +28,7 @@ _BY_CAUSE: Final = ("rejections", "-A", "--by", "cause", "-o", "json", *_NO_DEAD
 
 def measure() -> list[Row]:
     """Measure the rows of this module."""
-    sweep = _cost_of_causes(play_sweep, ("why", "job/sweep", "-n", _TEAMS[0], *_NO_DEADLINE))
+    sweep = _cost_of_causes(play_sweep, ("why", "job/sweep", "-n", TEAMS[0], *_NO_DEADLINE))
     day = _cost_of_causes(play_day, ("replay",))
     return [
         Row("P220", "the rejections of a day by cause, 300 nodes", "its `replay`", day, THE_COST),
@@ -39,7 +39,7 @@ def measure() -> list[Row]:
 def _cost_of_causes(play: Callable[[PoolCluster], None], reference: tuple[str, ...]) -> float:
     with TemporaryDirectory() as folder:
         with closing(open_store(f"{folder}/ganger.db", create=True, durable=False)) as store:
-            play(PoolCluster(store, _TEAMS))
+            play(PoolCluster(store, TEAMS))
         ours, other = median_usages(folder, _BY_CAUSE, reference, runs=3)
     counts = json.loads(ours.output)
     assert counts["rejections"] >= SWEEP_PODS
@@ -50,17 +50,21 @@ def _cost_of_causes(play: Callable[[PoolCluster], None], reference: tuple[str, .
 def play_sweep(cluster: PoolCluster) -> None:
     for _ in range(2):
         cluster.add_node("gpu")
-    cluster.submit("holder", Shape(_TEAMS[0], "gpu", pods=2, gpus=NODE_GPUS), _DAY)
-    cluster.after(600, cluster.submit, "sweep", Shape(_TEAMS[0], "gpu", pods=SWEEP_PODS, gpus=1), _HOUR)
+    cluster.submit("holder", Shape(TEAMS[0], "gpu", pods=2, gpus=NODE_GPUS), _DAY)
+    cluster.after(600, cluster.submit, "sweep", Shape(TEAMS[0], "gpu", pods=SWEEP_PODS, gpus=1), _HOUR)
     cluster.play(_HOUR)
 
 
 def play_day(cluster: PoolCluster) -> None:
+    plan_day(cluster)
+    cluster.play(_DAY)
+
+
+def plan_day(cluster: PoolCluster) -> None:
     random = Random(1)
     _plan_nodes(cluster)
     _plan_sound_jobs(cluster, random)
     _plan_stuck_jobs(cluster, random)
-    cluster.play(_DAY)
 
 
 def _plan_nodes(cluster: PoolCluster) -> None:
@@ -76,10 +80,10 @@ def _plan_nodes(cluster: PoolCluster) -> None:
 
 
 def _plan_sound_jobs(cluster: PoolCluster, random: Random) -> None:
-    cluster.submit("keeper", Shape(_TEAMS[0], "l4", pods=1, gpus=1), _DAY)
+    cluster.submit("keeper", Shape(TEAMS[0], "l4", pods=1, gpus=1), _DAY)
     for pool, size in _FIXED_POOLS.items():
         for number in range(size * 3 // 10):
-            shape = Shape(random.choice(_TEAMS), pool, pods=2, gpus=NODE_GPUS, cpus=64, gibibytes=512)
+            shape = Shape(random.choice(TEAMS), pool, pods=2, gpus=NODE_GPUS, cpus=64, gibibytes=512)
             cluster.submit(f"long-{pool}-{number}", shape, _DAY)
     shapes = [_draw_shape(random) for _ in range(600)]
     for number in range(3_600):
@@ -91,7 +95,7 @@ def _plan_sound_jobs(cluster: PoolCluster, random: Random) -> None:
 def _draw_shape(random: Random) -> Shape:
     gpus = random.choice([1, 1, 2, 4, 8])
     return Shape(
-        team=random.choice(_TEAMS),
+        team=random.choice(TEAMS),
         pool=random.choices(["a100", "h100", "l4"], [9, 5, 6])[0],
         pods=random.choice([1, 1, 1, 2, 4]),
         gpus=gpus,
@@ -102,7 +106,7 @@ def _draw_shape(random: Random) -> Shape:
 
 def _plan_stuck_jobs(cluster: PoolCluster, random: Random) -> None:
     for number in range(10):
-        shape = Shape(random.choice(_TEAMS), "v100", pods=2, gpus=1 + number % 4, cpus=2 + number)
+        shape = Shape(random.choice(TEAMS), "v100", pods=2, gpus=1 + number % 4, cpus=2 + number)
         for name, first_hour, stuck in (
             ("legacy", 17, shape),
             ("typo", 1, shape._replace(pool="a1OO")),
