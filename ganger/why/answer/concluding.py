@@ -40,7 +40,7 @@ _PREFIX_BY_EFFECT: Final = {Effect.CLEARED: "there is room for it: ", Effect.UNK
 def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
     """Build a job's Conclusions. Detail level 0 omits the wait history and Kueue's admission."""
     findings, started = remedied.findings, has_started(case, remedied.findings)
-    analysis = _analysis_without_pods(case) if case.unit is None else case.unit.analysis
+    analysis = analysis_without_pods(case) if case.unit is None else case.unit.analysis
     status, admission, wait = status_of(case, analysis, findings), _kueue_admission(case), WaitSummary()
     if case.level and case.record is not None and not is_finished_or_remote(case):
         has_nodes = status.verdict is VerdictKind.WAITING_ON_BINDING
@@ -92,7 +92,7 @@ def main_detail_of(cause: Finding) -> Phrase:
     return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
 
 
-def _analysis_without_pods(case: Case) -> Analysis:
+def analysis_without_pods(case: Case) -> Analysis:
     ref, parts = case.ref, case.job.parts
     uid = parts[0].uid if parts else ""
     return Analysis(

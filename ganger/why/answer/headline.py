@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import VerdictKind
@@ -171,6 +172,9 @@ def describe_job_state(answer: Brief) -> str:
         return "is deleted"
     if answer.started and any(each.topic is Topic.FINISHED for each in answer.findings):
         return "has finished"
+    if answer.started and answer.next_run_can_start is not UNSET:
+        doubt = "" if answer.next_run_can_start else ", and ganger cannot tell whether its next run can start"
+        return f"has no active run{doubt}"
     if any(map(_says_job_has_failed, answer.findings)):
         return "has failed"
     has_ended_parts = any(each.code in _ENDED_PARTS for each in answer.findings)

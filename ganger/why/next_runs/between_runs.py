@@ -1,6 +1,7 @@
 """`why` for a CronJob without an active run: the answer also judges its next run.
 
-A next run that cannot start leads the answer, unless the last run has failed, or runs were missed.
+A next run that cannot start leads the answer, unless the last run has failed, runs were missed, or the
+CronJob is suspended.
 """
 
 from collections.abc import Sequence
@@ -10,12 +11,14 @@ from typing import Final
 from msgspec import structs
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Outlook, Remedy, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.jobs.reader import is_active
+from ganger.history.wait import WaitSummary
 from ganger.store.skipped_damage import dropped_at_damage
-from ganger.why.answer.conclusions import Conclusions, VerdictComparison
+from ganger.why.answer.concluding import analysis_without_pods
+from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, VerdictComparison
 from ganger.why.answer.shown_stops import StopConclusions
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job
@@ -23,8 +26,8 @@ from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.started import job_pod_counts
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_runs.blocked_run import RunBlame, blame_for_run, remedies_for_run
-from ganger.why.next_runs.cron_jobs import judge_next_run, will_create_jobs
-from ganger.why.next_runs.resubmission import TestedRun
+from ganger.why.next_runs.cron_jobs import is_being_deleted, judge_next_run
+from ganger.why.next_runs.resubmission import TestedRun, in_detail
 from ganger.why.remedies.proving import RemedyResults
 
 _STANDING: Final = "has no active run, and its next run cannot start"
@@ -56,7 +59,7 @@ def with_next_run(case: Case, concluded: Conclusions, budget: SearchBudget | Non
 
 
 def _is_between_runs(case: Case) -> bool:
-    if not is_cron_job(case) or not will_create_jobs(case, case.ref):
+    if not is_cron_job(case) or is_being_deleted(case, case.ref):
         return False
     runs = case.cached(cron_runs_or_error)
     if not isinstance(runs, str) and runs.coming is None:
@@ -72,7 +75,8 @@ def _with_run_that_may_start(case: Case, concluded: Conclusions, tested: TestedR
         notes = []  # the checks have judged the Pods of its next Job
     else:
         summary = ("its next run can start, or wait its turn",)
-        notes = [_finding_on_next_run(Effect.CLEARED, summary, _due_clauses(case, "it"))]
+        due = _due_clauses(case, "it") if concluded.started else ()
+        notes = [_finding_on_next_run(Effect.CLEARED, summary, due)]
         notes += (structs.replace(each, topic=Topic.NOTE) for each in tested.unread)
     can_start = None if tested.doubt else True
     return replace(concluded, findings=(*concluded.findings, *notes), next_run_can_start=can_start)
@@ -84,8 +88,13 @@ def _with_blocked_run_below(concluded: Conclusions, tested: TestedRun, found: Re
     if any(each.code == cause.code and each.needs_change for each in concluded.findings):
         return concluded
     note = _finding_on_next_run(Effect.WOULD_BLOCK, ("its next run cannot start",), (cause.sentence,))
-    remedies = map(_for_next_run, found.remedies[:1])
-    return replace(concluded, findings=(*concluded.findings, note), remedies=(*concluded.remedies, *remedies))
+    own = (_as_not_enough(each, cause) if each.kind == Fix.RESUME else each for each in concluded.remedies)
+    remedies = (*own, *map(_for_next_run, found.remedies[:1]))
+    return replace(concluded, findings=(*concluded.findings, note), remedies=remedies)
+
+
+def _as_not_enough(remedy: Remedy, cause: Finding) -> Remedy:
+    return structs.replace(remedy, proved=False, remains=cause.summary, remaining_code=cause.code)
 
 
 def _for_next_run(remedy: Remedy) -> Remedy:
@@ -96,12 +105,16 @@ def _led_by_blocked_run(
     case: Case, concluded: Conclusions, tested: TestedRun, blamed: RunBlame, found: RemedyResults
 ) -> Conclusions:
     assert tested.case is not None
-    cause, *others = (structs.replace(each, remedies=()) for each in tested.shown_findings)
+    shown = (in_detail(tested) if case.level else tested).shown_findings
+    cause, *others = (structs.replace(each, remedies=()) for each in shown)
     clauses = (*cause.clauses, *_due_clauses(case, "the next run"))
     cause = structs.replace(cause, status=Effect.BLOCKS, standing=_STANDING, clauses=clauses)
+    analysis = analysis_without_pods(case)  # the Pods of the last run do not explain the next run
     return replace(
         concluded,
-        status=replace(concluded.status, notes=(cause.sentence,)),
+        analysis=analysis,
+        status=replace(SchedulingStatus.from_analysis(analysis), notes=()),
+        wait=WaitSummary(),
         findings=(cause, *others),
         remedies=found.remedies,
         blame=blamed.blame,

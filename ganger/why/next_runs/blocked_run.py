@@ -1,7 +1,6 @@
 """A next run that cannot start: its cause, the changes to blame, and what would help."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from msgspec import structs
@@ -14,7 +13,7 @@ from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_runs.past_jobs import CRON_JOB
-from ganger.why.next_runs.resubmission import TestedRun, without_stuck_jobs
+from ganger.why.next_runs.resubmission import TestedRun, in_detail, without_stuck_jobs
 from ganger.why.remedies.proving import RemedyResults, with_remedies
 from ganger.why.remedies.unsubmitted_jobs import (
     adapt_to_unsubmitted_job,
@@ -49,10 +48,9 @@ def remedies_for_run(
     job: Ref, blocked: TestedRun, blamed: RunBlame, budget: SearchBudget | None
 ) -> RemedyResults:
     """Return the run's findings with their remedies, worded for a run that does not exist yet."""
-    tested = without_stuck_jobs(blocked) if blamed.ends_stuck_jobs else blocked
-    if tested.case is None:
+    tested = in_detail(without_stuck_jobs(blocked) if blamed.ends_stuck_jobs else blocked)
+    if (case := tested.case) is None:
         return RemedyResults([])
-    case = replace(tested.case, level=1, common={})
     found = with_remedies(case, tested.findings, budget, blame=blamed.blame)
     absent = set(fork_only_objects(case.job, State()))
     cannot_be_edited = absent - {job} if job.kind == CRON_JOB.kind.name else absent

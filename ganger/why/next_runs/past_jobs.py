@@ -3,8 +3,9 @@
 A week can have thousands of jobs. So their histories are read in pages, and only digests are kept.
 """
 
+import re
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
@@ -43,6 +44,8 @@ from ganger.worker.object_views import record_of
 
 CRON_JOB: Final = CronJobReader.declared
 _RUNS_OF_REPEATING_JOB: Final = 3
+_NUMBERED_WORDS: Final = re.compile(r"([-.][a-z]*[0-9][a-z0-9]*)+$")
+_PROGRAM: Final = re.compile(rb'"image":"(?:[^"@]*/)?([^"/:@]+)')
 _PAGE: Final = 200
 _PROMPT_US: Final = 10 * SECOND
 _TYPES_WITH_OBJECTS: Final = ("Added", "GroupUpdated", "Deleted", "ObjectObserved", "ObjectGone")
@@ -66,6 +69,8 @@ class _Named(NamedTuple):
 
     rows: list[JobRow]
     likeness: Hashable
+    programs: frozenset[bytes]
+    """Its images without their tags. They do not alter a test, but they tell jobs apart."""
 
 
 class _Series(NamedTuple):
@@ -73,6 +78,7 @@ class _Series(NamedTuple):
 
     runs: list[JobRow]
     repeats: bool
+    programs: frozenset[bytes]
 
 
 def equal_past_jobs(
@@ -88,12 +94,13 @@ def equal_past_jobs(
             continue
         runs = sorted((row for each in names for row in each.rows), key=_order_of)
         last = _last_start_among(case, runs) or runs[-1]
-        likeness = next(each.likeness for each in names if each.rows[0].ref == last.ref)
+        named = next(each for each in names if each.rows[0].ref == last.ref)
         repeats = ref.kind in JOB_CREATOR_KINDS or _has_successive_runs(case, runs)
-        by_likeness[ref.namespace, likeness].append(_Series(runs, repeats))
+        by_likeness[ref.namespace, named.likeness].append(_Series(runs, repeats, named.programs))
+    newest_versions = _newest_versions(case, by_likeness.values())
     lists = []
     for (namespace, _), equal in by_likeness.items():
-        jobs = list(_jobs_that_started(case, _with_successive_runs_joined(case, equal)))
+        jobs = list(_jobs_that_started(case, _with_successive_runs_joined(case, equal, newest_versions)))
         if jobs and not is_namespace_gone(case, namespace):
             lists.append(jobs)
     return sorted(lists, key=lambda jobs: all(job.ran_once for job in jobs))
@@ -104,15 +111,31 @@ def _has_successive_runs(case: Case, runs: Sequence[JobRow]) -> bool:
     return any(_end_of(case, row) <= runs[-1].created for row in runs[:-1])
 
 
-def _with_successive_runs_joined(case: Case, equal: Sequence[_Series]) -> list[_Series]:
-    """Make one repeating job of equal single runs that have followed each other, whatever their names.
+def _with_successive_runs_joined(
+    case: Case, equal: Sequence[_Series], newest_versions: Mapping[Ref, int]
+) -> Iterator[_Series]:
+    """Make one job of equal single runs of one program that have followed each other, whatever their names.
 
     With `train-01` from 1:00 to 2:00, `train-02` from 3:00 to 4:00 and `train-03` from 5:00 on, there is one
-    job. A run that overlaps another equal run belongs to a sweep, and stays a job of its own.
+    job. It repeats, unless a different `train-04` has since taken its place.
     """
-    singles = sorted(
-        (each.runs[0] for each in equal if len(each.runs) == 1 and not each.repeats), key=_order_of
-    )
+    singles_by_programs = defaultdict(list)
+    for each in equal:
+        if each.repeats or len(each.runs) > 1:
+            yield each
+        else:
+            singles_by_programs[each.programs] += each.runs
+    for programs, singles in singles_by_programs.items():
+        joined = _runs_of_repeating_job(case, sorted(singles, key=_order_of))
+        if joined:
+            is_replaced = newest_versions.get(_stem_of(joined[-1]), 0) > joined[-1].created
+            yield _Series(joined, not is_replaced, programs)
+        ids = {row.id for row in joined}
+        yield from (_Series([row], False, programs) for row in singles if row.id not in ids)
+
+
+def _runs_of_repeating_job(case: Case, singles: Sequence[JobRow]) -> list[JobRow]:
+    """Return the runs that overlap no other run, if they are enough, and all runs with their stems."""
     successive = []
     latest_end = 0
     for row, following in zip_longest(singles, singles[1:]):
@@ -121,9 +144,27 @@ def _with_successive_runs_joined(case: Case, equal: Sequence[_Series]) -> list[_
             successive.append(row)
         latest_end = max(latest_end, end)
     if len(successive) < _RUNS_OF_REPEATING_JOB:
-        return list(equal)
-    joined = {row.id for row in successive}
-    return [_Series(successive, repeats=True), *(each for each in equal if each.runs[0].id not in joined)]
+        return []
+    stems = set(map(_stem_of, successive))
+    return [row for row in singles if _stem_of(row) in stems]
+
+
+def _newest_versions(case: Case, lists: Iterable[Sequence[_Series]]) -> dict[Ref, int]:
+    """Return for each stem when its newest version began. Each list of equal runs is one version."""
+    newest: dict[Ref, int] = {}
+    for equal in lists:
+        started = (row for each in equal for row in each.runs if _started_in_week(case, row))
+        first_runs: dict[Ref, int] = {}
+        for row in sorted(started, key=_order_of):
+            first_runs.setdefault(_stem_of(row), row.created)
+        for stem, created in first_runs.items():
+            newest[stem] = max(newest.get(stem, 0), created)
+    return newest
+
+
+def _stem_of(row: JobRow) -> Ref:
+    """Return the run's name without its last words that have digits, as dates and most hashes do."""
+    return Ref(row.kind, row.namespace, _NUMBERED_WORDS.sub("", row.name))
 
 
 def _end_of(case: Case, row: JobRow) -> int:
@@ -133,7 +174,7 @@ def _end_of(case: Case, row: JobRow) -> int:
 
 
 def _jobs_that_started(case: Case, series: Iterable[_Series]) -> Iterator[PastJob]:
-    for runs, repeats in series:
+    for runs, repeats, _ in series:
         if (last := _last_start_among(case, runs)) is not None:
             yield PastJob(last.ref, last, not repeats, runs)
 
@@ -189,8 +230,8 @@ def _runs_by_series(
     histories = _Histories(case, stop)
     by_series = defaultdict(list)
     for first in range(0, len(last_runs), _PAGE):
-        for row, series, likeness in histories.compare(last_runs[first : first + _PAGE]):
-            by_series[series].append(_Named(by_name[row.ref], likeness))
+        for row, series, likeness, programs in histories.compare(last_runs[first : first + _PAGE]):
+            by_series[series].append(_Named(by_name[row.ref], likeness, programs))
     return by_series
 
 
@@ -204,8 +245,8 @@ class _Histories:
         self._cut = self._log.position_before_start()
         self._children: dict[str, dict[str, set[str]]] = {}
 
-    def compare(self, rows: Sequence[JobRow]) -> Iterator[tuple[JobRow, Ref, Hashable]]:
-        """Yield each of `rows`, which are in the order of the log, with its series and its likeness."""
+    def compare(self, rows: Sequence[JobRow]) -> Iterator[tuple[JobRow, Ref, Hashable, frozenset[bytes]]]:
+        """Yield each of `rows`, which are in the order of the log, with its series, likeness and programs."""
         first = self._first_events_of_prompt_jobs(rows)
         own = first | self._own_events([row for row in rows if row.id not in first])
         runs = []
@@ -233,7 +274,8 @@ class _Histories:
                 digest_of_run(self._case.state, ref, objects),
                 *fates,
             )
-            yield row, series, likeness if has_pods else ref
+            programs = frozenset(_PROGRAM.findall(encode([each.manifest for each in objects])))
+            yield row, series, likeness if has_pods else ref, programs
 
     def _first_events_of_prompt_jobs(self, rows: Sequence[JobRow]) -> dict[str, list[ev.Event]]:
         """Return by id the creation of each job that got its nodes too soon for an edit by its user."""

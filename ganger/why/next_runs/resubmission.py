@@ -241,6 +241,8 @@ def _doubt_about_kept_jobs(case: Case) -> Phrase:
         jobs = filter(None, (facts_if_valid(reader, each) for each in case.objects(reader.declared)))
         if limit is not None and sum(each.has_ended for each in jobs) >= limit:
             ref = Ref(RESOURCE_QUOTA.kind.name, case.ref.namespace, quota["metadata"]["name"])
+            if not limit:
+                return (ref, f" allows no Job: its {_JOB_COUNT} is 0")
             return (ref, f" has no {_JOB_COUNT} left, unless finished Jobs are deleted before then")
     return ()
 
@@ -305,6 +307,14 @@ def _was_not_placed(case: Case, doubts: Sequence[Finding]) -> bool:
 
 def _doubtful(reason: Finding) -> TestedRun:
     return TestedRun(doubt=join_phrases(reason.facts[:2], "; ") or reason.summary)
+
+
+def in_detail(blocked: TestedRun) -> TestedRun:
+    """Test a blocked run again, with the details and the remedies that the checks leave out in a search."""
+    if blocked.case is None:
+        return blocked
+    detailed = _judge(replace(blocked.case, level=1, common={}))
+    return blocked if detailed.case is None else detailed._replace(is_stand_in=blocked.is_stand_in)
 
 
 def without_stuck_jobs(blocked: TestedRun) -> TestedRun:

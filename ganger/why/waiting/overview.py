@@ -21,6 +21,7 @@ from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
+from ganger.domain.workloads.jobs.readers.batch import CronJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.read_scope import (
@@ -307,10 +308,14 @@ def _is_unknown_namespace(state: State, namespace: str) -> bool:
 
 def _unread_kinds_note(state: State, namespace: str | None, recorded: set[str] | None) -> str:
     kinds = ", ".join(dict.fromkeys(["Pods", *map(plural, _job_kinds_read(state, namespace, recorded))]))
-    return (
+    note = (
         f"ganger looked at {kinds}. It did not look at jobs of other kinds that have no Pod: "
         "ask `ganger why KIND/NAME`."
     )
+    cron_jobs = state.read_objects.get(CronJobReader.declared.name, {})
+    if any(namespace in (None, key.partition("/")[0]) for key in cron_jobs):
+        note += " It did not test the next runs of CronJobs: ask `ganger why cronjob/NAME`."
+    return note
 
 
 def _job_kinds_read(state: State, namespace: str | None, recorded: set[str] | None) -> list[str]:

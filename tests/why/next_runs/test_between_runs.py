@@ -8,7 +8,7 @@ from msgspec import UNSET
 from ganger.domain.findings.finding import Outlook
 from ganger.why.answer.headline import secondary_findings
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod
-from support.questions.asking import answer
+from support.questions.asking import answer, case_of
 from support.questions.creating import CREATED
 
 ASKED = "CronJob/team/train"
@@ -55,6 +55,7 @@ def test_a_failed_last_run_leads_and_the_next_run_follows():
 def test_a_next_run_that_can_start_is_a_note_beside_what_was_not_read():
     told = answer(cron_job_after("succeeded"), ASKED)
     assert (told.started, told.next_run_can_start) == (True, True)
+    assert told.headline == "CronJob team/train has no active run"
     (note, *unread) = secondary_findings(told)
     assert (note[0], note[1].summary) == ("Note", "its next run can start, or wait its turn")
     assert "ResourceQuotas were not read" in " ".join(each.summary for _, each in unread)
@@ -63,12 +64,26 @@ def test_a_next_run_that_can_start_is_a_note_beside_what_was_not_read():
 def test_a_doubt_is_named_and_leaves_the_job_started():
     told = answer(cron_job_after("succeeded", schedulerName="other"), ASKED)
     assert (told.started, told.next_run_can_start) == (True, None)
+    assert told.headline.endswith("ganger cannot tell whether its next run can start")
     ((label, doubt),) = secondary_findings(told)
     assert label == "Not checked"
     assert "other" in doubt.text
 
 
-@pytest.mark.parametrize(("last_run", "suspend"), [("runs", False), ("succeeded", True)])
-def test_no_next_run_is_judged_during_a_run_or_a_suspension(last_run, suspend):
-    told = answer(cron_job_after(last_run, suspend=suspend, nodeSelector={"pool": "retired"}), ASKED)
-    assert told.next_run_can_start is UNSET
+def test_no_next_run_is_judged_during_a_run():
+    told = answer(cron_job_after("runs", nodeSelector={"pool": "retired"}), ASKED)
+    assert (told.headline, told.next_run_can_start) == ("CronJob team/train has started", UNSET)
+
+
+@pytest.mark.parametrize(("selector", "is_enough"), [({}, True), ({"pool": "retired"}, False)])
+def test_resuming_counts_as_tested_only_if_the_next_run_can_start(selector, is_enough):
+    told = answer(cron_job_after("succeeded", suspend=True, nodeSelector=selector), ASKED, forks=50)
+    assert (told.findings[0].code, told.next_run_can_start) == ("controller.suspended", is_enough)
+    assert [each.proved for each in told.would_help if each.kind == "resume"] == [is_enough]
+
+
+def test_the_list_of_all_jobs_says_that_it_tested_no_next_run():
+    with case_of(cron_job_after("succeeded", nodeSelector={"pool": "retired"}), ASKED) as case:
+        listed = list_unstarted_jobs(case.cluster, namespace=None)
+    assert listed.items == ()
+    assert "did not test the next runs of CronJobs" in listed.not_looked_at

@@ -3,6 +3,7 @@
 import json
 from contextlib import contextmanager
 from copy import deepcopy
+from dataclasses import replace
 from itertools import count
 
 import pytest
@@ -17,6 +18,7 @@ from ganger.testing.manifests import GPU, composite, group, group_with_pods
 from ganger.why.blame.last_run import changes_before_next_run
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.next_runs.blocked_run import RunBlame
 from ganger.why.operations.listing import list_changes
 from ganger.why.operations.next_runs import NONE_TESTED, NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.why.operations.wording import ChangesWording
@@ -266,6 +268,7 @@ def next_runs_by_name(record):
         pytest.param("a,b,c", dict.fromkeys("abc", "once"), id="a sweep"),
         pytest.param("a,b c,d e,f", dict.fromkeys("abcdef", "once"), id="a sweep in waves"),
         pytest.param("mon a,b tue wed", {"wed": "repeats", "a": "once", "b": "once"}, id="both"),
+        pytest.param("t-1 t-2 t-3 t-4,t-5", {"t-5": "repeats"}, id="one overlap"),
         pytest.param("s-bcdfg,s-hjklm,s-npqrs", {"s-npqrs": "once"}, id="a sweep with generated names"),
     ],
 )
@@ -288,6 +291,25 @@ def test_runs_that_differ_are_no_repeating_job_and_a_third_run_counts_while_it_r
     record.start(job("wed"))
     record.see("MODIFIED", cordoned(2))
     assert next_runs_by_name(record) == {"wed": "repeats", "other": "once"}
+
+
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize(("order", "expected"), [("2 2 2 0", "once"), ("2 0 2 0 2 0", "repeats")])
+def test_a_job_that_has_moved_to_another_pool_no_longer_repeats_in_the_old_pool(record, order, expected):
+    for day, pool in enumerate(order.split()):
+        record.run(job(f"train-2027010{day}", 1, nodeSelector={"pool": f"p{pool}"}))
+    record.see("DELETED", node(2))
+    assert list(next_runs_by_name(record).values()) == [expected]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("images", "count"), [("a:1 a:2 r.example:80/a@sha256:0", 1), ("a:1 b:1 c:1", 3)])
+def test_runs_of_different_programs_are_different_jobs(record, images, count):
+    for name, image in zip("xyz", images.split(), strict=True):
+        containers = [pod_spec()["containers"][0] | {"image": image}]
+        record.run(job(name, containers=containers))
+    record.see("DELETED", node(2))
+    assert len(next_runs_by_name(record)) == count
 
 
 def enforcing(level):
@@ -579,6 +601,9 @@ def test_a_cron_job_without_a_run_has_the_queue_of_its_template(record):
     record.see("ADDED", new_job("CronJob", schedule="0 0 1 6 *", jobTemplate=template))
     record.see("MODIFIED", cluster_queue(p1=4))
     assert record.blocked() == {"train": {"all"}}
+    with record.next_runs() as runs:
+        unblamed = replace(runs.blocked[0], blamed=RunBlame())
+        assert "nominalQuota" in Audience().render(unblamed.first_remedy(SearchBudget()).phrase)
 
 
 @pytest.mark.slow

@@ -218,7 +218,7 @@ class CronJobHasNoJobCheck(Check):
       succeeded.
     - `controller.betweenRuns`: A CronJob has no active run, and ganger has submitted its next run on a
       copy of the cluster. If that run cannot start, its cause leads the answer instead, unless the last run
-      has failed or runs were missed.
+      has failed, runs were missed, or the CronJob is suspended.
     """
 
     codes = (Code.CONTROLLER_NO_JOB_YET, Code.CONTROLLER_BETWEEN_RUNS)
