@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from ganger.why.operations.next_runs import BlockedRun, NextRuns
 
 _JOBS_NOT_READ: Final = (
-    "Only the next runs of CronJobs were tested, since the jobs of the last seven days were not read in time."
+    "The next runs of the jobs of the last seven days were not tested, since these were not read in time."
     " Give a longer deadline, or build the store's caches with `ganger db upgrade`."
 )
 

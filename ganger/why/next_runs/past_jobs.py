@@ -119,7 +119,7 @@ def _with_successive_runs_joined(
     With `train-01` from 1:00 to 2:00, `train-02` from 3:00 to 4:00 and `train-03` from 5:00 on, there is one
     job. It repeats, unless a different `train-04` has since taken its place.
     """
-    singles_by_programs = defaultdict(list)
+    singles_by_programs: dict[frozenset[bytes], list[JobRow]] = defaultdict(list)
     for each in equal:
         if each.repeats or len(each.runs) > 1:
             yield each

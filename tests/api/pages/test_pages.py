@@ -13,8 +13,8 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from starlette.types import Message
 
+from ganger.api import concurrency_limits
 from ganger.api.errors import TooManyRequests
-from ganger.api.pages import frame
 from ganger.api.pages.formatting import format_short_time, shorten_gpu_amounts, wrap_times_in_html
 from ganger.api.pages.routes import ROWS_PER_PAGE
 from ganger.domain.describing.figures import format_subject
@@ -340,7 +340,7 @@ async def _first_part(api: Api, path: str) -> str:
 def test_page_streams_verdict_and_history_before_remedy_search_ends(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(frame, "run_in_threadpool", _forever)
+    monkeypatch.setattr(concurrency_limits, "run_in_threadpool", _forever)
     first = asyncio.run(_first_part(rejected, f"/ui{GANG}"))
     for text in ("minCount (2) cannot be satisfied", "Looking for what would help", "Pod a created"):
         assert text in first
@@ -350,7 +350,9 @@ def test_page_streams_verdict_and_history_before_remedy_search_ends(
 def test_page_still_renders_when_server_is_too_busy_for_remedy_search(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
+    monkeypatch.setattr(
+        concurrency_limits, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy"))
+    )
     assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
 
 
@@ -369,7 +371,9 @@ def test_remedy_search_failures_are_shown_under_would_help(
 def test_home_page_shows_cannot_tell_while_the_server_is_busy(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
+    monkeypatch.setattr(
+        concurrency_limits, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy"))
+    )
     assert "Cannot tell whether a job waits: the server is busy" in _page(rejected, "/ui").text
 
 

@@ -75,7 +75,8 @@ def _blocked_jobs(truth, since):
 
 def _blocked_next_runs(truth):
     for series in truth.series:
-        if series.has_next_run and (culprit := _culprit(truth, series, truth.now)):
+        has_blocked_run = any(is_blocked(truth, each, truth.now) for each in series.runs)
+        if series.has_next_run and not has_blocked_run and (culprit := _culprit(truth, series, truth.now)):
             is_repeated = series.cron_job or sum(each.started < NEVER for each in series.runs) > 1
             yield Harm(culprit, series.subject, NEXT_RUN if is_repeated else IF_SUBMITTED_AGAIN)
 

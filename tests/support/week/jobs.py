@@ -37,6 +37,8 @@ class WeekJob(played.PlayedJob):
         self.priority = priority
         self.origin = origin or {}
         self.template = template_of(demand, restartPolicy=self.restart_policy, priority=priority)
+        if not origin:  # three equal runs in a row would be one job, whatever their names
+            self.template["spec"]["containers"][0]["image"] = name
         self.diary = []
         self.pods = {}
         self.all_pods = []

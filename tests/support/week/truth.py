@@ -233,7 +233,7 @@ class TrueSeries:
 
     @property
     def has_next_run(self):
-        if self.is_suspended or any(each.ended == NEVER for each in self.runs):
+        if self.is_suspended:
             return False
         return bool(self.cron_job) or any(each.started < NEVER for each in self.runs)
 

@@ -7,6 +7,7 @@ from msgspec import UNSET
 
 from ganger.domain.findings.finding import Outlook
 from ganger.why.answer.headline import secondary_findings
+from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod
 from support.questions.asking import answer, case_of
 from support.questions.creating import CREATED
@@ -84,6 +85,6 @@ def test_resuming_counts_as_tested_only_if_the_next_run_can_start(selector, is_e
 
 def test_the_list_of_all_jobs_says_that_it_tested_no_next_run():
     with case_of(cron_job_after("succeeded", nodeSelector={"pool": "retired"}), ASKED) as case:
-        listed = list_unstarted_jobs(case.cluster, namespace=None)
+        listed = unstarted_jobs_overview(case.cluster, None, None)
     assert listed.items == ()
     assert "did not test the next runs of CronJobs" in listed.not_looked_at
