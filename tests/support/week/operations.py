@@ -42,7 +42,9 @@ class WeekOfOperations(Week):
         yield self._truth_now()
         self.cluster.wait(60)
         for series in self.series:
-            if series.truth.has_next_run:
+            unended = (each for each in series.truth.runs if each.ended == NEVER)
+            is_waiting = not all(each.has_enough("bound", self.cluster.now) for each in unended)
+            if series.truth.has_next_run and not is_waiting:
                 self._submit_run(series)
         self._settle()
         yield self._truth_now()
