@@ -33,6 +33,8 @@ from support.paths import DATA
 SHAPES: Final = 20
 FEW_JOBS: Final = 200
 MANY_JOBS: Final = 2_000
+_HURT_JOBS: Final = 2
+"""The runs of the first shape are two jobs: those with a `generateName`, and all the others in a row."""
 _HOUR_US: Final = 3_600 * SECOND
 _POOL: Final = ("train-0", "train-1")
 _BUSY_NIGHT: Final = str(DATA / "pruning" / "busy.jsonl.zst")
@@ -50,9 +52,9 @@ def measure() -> list[Row]:
             prepare_store(folder, YOUNG_EVENTS, FEW_JOBS),
             prepare_store(folder, YOUNG_EVENTS, MANY_JOBS),
         )
-    for usage, jobs in ((old, FEW_JOBS), (young, FEW_JOBS), (many, MANY_JOBS)):
+    for usage in (old, young, many):
         (operation,) = json.loads(usage.output)["operations"]
-        assert len(operation["hurt"]) == jobs // SHAPES - 1
+        assert len(operation["hurt"]) == _HURT_JOBS, operation["hurt"]
     hour = f"`changes` for an hour, {OLD_EVENTS:,} events"
     reference = f"with {YOUNG_EVENTS:,}"
     return [
