@@ -62,10 +62,10 @@ LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00
 )
 def test_each_controller_state_gives_its_finding_code_and_status(objects, code, status, started):
     told = answer([NODE, *objects], subject(objects[0]))
-    of_last_run = (each for each in codes(told) if each != ("controller.betweenRuns", "cleared"))
-    assert [each for each in of_last_run if each[0].startswith("controller.")] == [
-        (f"controller.{code}", status)
-    ]
+    expected = [(f"controller.{code}", status)]
+    if objects[0]["kind"] == "CronJob" and code == "childFailed":
+        expected.append(("controller.betweenRuns", "cleared"))
+    assert [each for each in codes(told) if each[0].startswith("controller.")] == expected
     assert told.started is started
 
 
