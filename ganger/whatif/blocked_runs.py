@@ -58,7 +58,8 @@ def runs_blocked_by_change(
     has_past = not is_dump(parent, forks[0].state)
     if not (has_past or forks[0].state.read_objects.get(CronJobReader.declared.name)):
         return (), ()
-    if all(_is_harmless(each, case_in_fork(forks[1], NO_JOB)) for each in outcomes):
+    with_change = case_in_fork(forks[1], NO_JOB)
+    if all(_is_harmless(each, with_change) for each in outcomes):
         return (), ()
     from ganger.why.operations.next_runs import blocked_cron_runs
 
