@@ -127,6 +127,21 @@ def test_unevaluated_field_is_named_and_makes_start_unknown(submit, kind, path, 
     assert ("scheduling.room", "unknown") in codes(told)
 
 
+@pytest.mark.parametrize(
+    ("field", "default", "other"),
+    [
+        ("groupIdentity", "Ordinal", "Hash"),
+        ("groupReplacementPolicy", "PostTermination", "Immediate"),
+        ("podTerminationPolicy", "Sequential", {"a": "b"}),
+    ],
+)
+def test_only_the_default_of_a_newer_leader_worker_set_field_is_harmless(submit, field, default, other):
+    (with_default,) = submit(with_field(sample("LeaderWorkerSet"), field, default)).submitted
+    assert (with_default.starts, with_default.warnings) == (True, ())
+    (with_other,) = submit(with_field(sample("LeaderWorkerSet"), field, other)).submitted
+    assert (with_other.starts, with_other.not_judged) == (None, f"the field spec.{field} was not checked")
+
+
 def test_unevaluated_field_inside_app_wrapper_makes_start_unknown(submit):
     (found,) = submit(wrapped(with_field(sample("JobSet"), "volumeClaimPolicies", POLICIES))).submitted
     assert (found.starts, found.not_judged) == (

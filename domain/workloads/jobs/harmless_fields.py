@@ -241,6 +241,16 @@ SPECS: Final[Mapping[str, Fields]] = {
 }
 """The fields below `spec`, by kind. The `template` of an AppWrapper's component follows its own kind."""
 
+DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
+    # The webhook of LeaderWorkerSet adds them after 0.10. With `Hash`, a Deployment creates gated leaders.
+    "LeaderWorkerSet.leaderworkerset.x-k8s.io": {
+        "groupIdentity": "Ordinal",
+        "groupReplacementPolicy": "PostTermination",
+        "podTerminationPolicy": "Sequential",
+    },
+}
+"""The fields of `spec` that are harmless only with this value, by kind."""
+
 _KAI_GROUP: Final = fields(
     "minMember minSubGroup",
     topologyConstraint=fields("preferredTopologyLevel requiredTopologyLevel topology"),

@@ -54,11 +54,13 @@ def with_unchecked_fields(declared: ReadKind, *paths: str, is_of_user: bool = Fa
     steps = {path.removeprefix("."): split_path(path) for path in paths}
     kept = {**declared.kept, UNCHECKED: FieldContent.TEXT}
     known = {**_ENVELOPE, "spec": harmless_fields.SPECS.get(declared.name, {})}
+    defaults = harmless_fields.DEFAULTS.get(declared.name, {})
 
     def derive_unchecked(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
         derived, manifest = declared.derive(name, text) if declared.derive else {}, msgspec.json.decode(text)
         listed = (path for path in steps if _is_path_set(manifest, steps[path]))
-        found = _first_paths(chain(listed, _unknown_paths(manifest, kept, known, (), is_of_user)))
+        unknown = _unknown_paths(_without_defaults(manifest, defaults), kept, known, (), is_of_user)
+        found = _first_paths(chain(listed, unknown))
         return derived | ({UNCHECKED: found} if found else {})
 
     return declared._replace(kept=kept, derive=derive_unchecked)
@@ -81,6 +83,13 @@ def unchecked_clauses(manifest: Mapping[str, Any]) -> tuple[str, ...]:
     """Return a clause for each field that is set in a job, and that ganger does not evaluate."""
     paths = manifest.get(UNCHECKED)
     return tuple(f"the field {path} was not checked" for path in (paths if isinstance(paths, list) else ()))
+
+
+def _without_defaults(manifest: Any, defaults: Mapping[str, str]) -> Any:
+    """Return a job without the fields of its `spec` that have the value in `defaults`."""
+    if not defaults or not isinstance(spec := manifest.get("spec"), dict):
+        return manifest
+    return {**manifest, "spec": {name: value for name, value in spec.items() if value != defaults.get(name)}}
 
 
 def _first_paths(paths: Iterator[str]) -> list[str]:
