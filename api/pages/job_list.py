@@ -160,6 +160,7 @@ class JobListPage:
             "has_read_pods": jobs.has_read_pods,
             "if_empty": jobs.empty_message,
             "not_looked_at": jobs.not_looked_at,
+            "started_with_warnings": jobs.started_with_warnings_note,
             "lacks": jobs.lacks,
             "guessed": jobs.guessed_shares_note,
             "is_whole": jobs.is_complete,

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.read_kinds import other_schedulers
@@ -17,6 +17,7 @@ from ganger.domain.workloads.read_kinds.events import (
     SLOTS,
     SUCCESSES,
     is_eviction_event,
+    repeat_interval_us,
     stored_event_key,
 )
 from ganger.domain.workloads.read_kinds.field_selection import encode_within_size_limit, trim_message
@@ -31,8 +32,6 @@ MAX_SLOTS_PER_REASON: Final = 3
 """Slots of an object that one reason may take, so that a flood does not push out the others."""
 MAX_OBJECTS: Final = 50_000
 
-_MIN_REPEAT_US: Final = 60 * SECOND
-_MAX_REPEAT_US: Final = 3600 * SECOND
 _MAX_REASON_LENGTH: Final = 128
 _MAX_COUNT: Final = 2**31 - 1
 _AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
@@ -212,7 +211,7 @@ def _choose_slot(new: _Slot, slots: tuple[_Slot, ...], *, is_another_stop: bool)
     """
     if logged := next((each for each in slots if each.event == new.event), None):
         age = logged.last - logged.since if logged.digest == new.digest else 0
-        is_due = new.last - logged.last >= min(max(age, _MIN_REPEAT_US), _MAX_REPEAT_US)
+        is_due = new.last - logged.last >= repeat_interval_us(age)
         is_due |= is_another_stop and new.last > logged.last
         return logged.number if is_due or (logged.uid, logged.reason) != (new.uid, new.reason) else None
     rivals = tuple(each for each in slots if each.reason == new.reason)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import suppress
 from itertools import starmap
 from sys import intern
-from typing import Final, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
@@ -22,6 +22,7 @@ from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import (
     NODE,
+    PERSISTENT_VOLUME_CLAIM,
     POD,
     POD_GROUP,
     PRIORITY_CLASS,
@@ -63,7 +64,11 @@ from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
-from ganger.domain.workloads.read_kinds.field_selection import as_json, controlling_owner
+from ganger.domain.workloads.read_kinds.field_selection import (
+    as_json,
+    controlling_owner,
+    trim_failed_conditions,
+)
 from ganger.domain.workloads.read_kinds.other_schedulers import explains_wait
 from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
 from ganger.domain.workloads.trimming.claim_fields import upgrade_to_v1
@@ -147,7 +152,7 @@ class Observer:
     """Turns observed changes of one cluster's objects into log events, resuming from a journal.
 
     `on_seen` is called for each observed object. `schedules` returns the scheduler names that ganger serves,
-    and `readers` the parser for each kind of job.
+    and `readers` the parser for each kind of job. `is_snapshot` says that no later change will be observed.
     """
 
     def __init__(
@@ -158,6 +163,7 @@ class Observer:
         on_seen: Callable[[ObjectName], None] = lambda _: None,
         schedules: Callable[[], Sequence[str]] = tuple,
         readers: Callable[[], ReadersByKind] = lambda: READER_OF,
+        is_snapshot: bool = False,
     ) -> None:
         journal = Journal() if journal is None else journal
         self._keeps_all = keep == "all"
@@ -174,7 +180,7 @@ class Observer:
         """A digest of each Kubernetes Event's verdict, so that a list does not log it again."""
         self._unread = journal.open_dict("unread", tuple[str, str, str], bytes)
         """A digest of the error of each object that cannot be read."""
-        self._only_read = ReadObserver(journal, self._group_and_owner_of)
+        self._only_read = ReadObserver(journal, self._group_and_owner_of, is_snapshot=is_snapshot)
 
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
         """Yield the log events for one observed object, if it changed. `at` is now, in microseconds."""
@@ -213,6 +219,10 @@ class Observer:
             name = seen.api_group, seen.kind, key
             self._unread.pop(name)
             self._on_seen(name)
+
+    def log_lasting_conditions(self, at: int) -> Iterator[Payload]:
+        """Yield the events for the failed conditions of Pods that have lasted. Call it after each batch."""
+        return self._only_read.log_lasting_conditions(at)
 
     def report_unreadable(self, seen: Observation, error: BaseException) -> Iterator[Payload]:
         """Yield a NotUnderstood event for an unparsable object, unless this error is already logged."""
@@ -314,14 +324,13 @@ class Observer:
             yield PodNominated(pod=key, uid=uid, group=group, node=nominated)
         if self._early:
             yield from self._log_deferred_event_verdict(POD.name, key, at)
-        if node is not None:
-            yield from self._only_read.log_pod_trouble_status(key, pod, seen.object)
+        yield from self._only_read.log_pod_status(key, pod, seen.object, at, is_new=previous is None)
         return key
 
     def _forget_pod(self, key: str) -> Iterator[Payload]:
         """Forget a deleted Pod, and yield PodDeleted and the changes of its gang."""
         if (known := self._known.pop((POD.name, key))) is not None:
-            yield from self._only_read.drop_pod_trouble_status(key)
+            yield from self._only_read.forget_pod(key)
             yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
         self._waits.drop_pod(key)
         yield from self._gangs.drop_pod(key)
@@ -396,7 +405,7 @@ class Observer:
             manifest = decode_without_nulls(seen.object)
             version = manifest.get("apiVersion", version)
             conditions = () if kind not in GROUP_KINDS else conditions_in(manifest)
-            body = trimmed_manifest(kind, metadata, manifest)
+            body = trimmed_manifest(kind, metadata, manifest, _failed_conditions_to_log(kind, manifest))
         key: str = metadata.key
         if kind is PRIORITY_CLASS and key in SYSTEM_CLASSES:
             return key
@@ -579,3 +588,11 @@ def _deferred_verdict_key(key: str, uid: str) -> str:
 
 def _verdicts_by_condition(known: KnownObject) -> dict[str, ReportedVerdict]:
     return {verdict.condition: verdict for verdict in known.verdicts}
+
+
+def _failed_conditions_to_log(kind: Kind, manifest: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the failed conditions of a group or a volume claim, except for the verdict of a scheduler."""
+    if kind not in (*GROUP_KINDS, PERSISTENT_VOLUME_CLAIM):
+        return []
+    failed = trim_failed_conditions(manifest.get("status"))
+    return [each for each in failed if not each.get("type", "").endswith("Scheduled")]

@@ -1,19 +1,25 @@
 """The part of an observer for what is only read: declared kinds, the trouble of Pods, and Events."""
 
 from collections.abc import Callable, Generator, Iterator
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.observing.event_slots import EventSlots
 from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.lasting_conditions import LastingConditions
 from ganger.domain.observing.read_object_check import check_read_object
+from ganger.domain.workloads.failed_conditions import quote_condition
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.domain.workloads.jobs.summaries import ParsedJob, parse_and_summarize_job
 from ganger.domain.workloads.needed_kinds import EVENTS
 from ganger.domain.workloads.read_kinds.field_selection import encode_within_size_limit, pick_declared_fields
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, extract_trouble_status
+from ganger.domain.workloads.read_kinds.pod_status import (
+    POD_STATUS,
+    extract_failed_conditions,
+    extract_trouble_status,
+)
 from ganger.domain.workloads.reporters.kubelet import HOOK
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.trimming.observed_manifests import digest_of, to_indexable_key
@@ -33,8 +39,15 @@ class _LoggedObject(NamedTuple):
 class ReadObserver:
     """Logs changes of objects that explain waits but are not scheduled, such as jobs and Events."""
 
-    def __init__(self, journal: Journal, parents_of: Callable[[str], tuple[str | None, str | None]]) -> None:
-        self._parents_of = parents_of
+    def __init__(
+        self,
+        journal: Journal,
+        parents_of: Callable[[str], tuple[str | None, str | None]],
+        *,
+        is_snapshot: bool,
+    ) -> None:
+        self._parents_of, self._is_snapshot = parents_of, is_snapshot
+        self._lasting = LastingConditions(journal)
         self._told = journal.open_dict("read", tuple[str, str], _LoggedObject)
         """By the name of a declaration, and key."""
         self._owners = journal.open_dict("owners", str, str)
@@ -67,24 +80,39 @@ class ReadObserver:
                 self._owners[f"{declared.kind.name}/{key}"] = owner
         return key, job
 
-    def log_pod_trouble_status(
-        self, key: str, pod: TrimmedPod, source: Source
+    def log_pod_status(
+        self, key: str, pod: TrimmedPod, source: Source, at: int, *, is_new: bool
     ) -> Iterator[ObjectObserved | ObjectGone]:
-        """Yield the events that log or clear the status of a Pod that has trouble on its node."""
-        status, metadata = extract_trouble_status(pod, source), pod.metadata
-        if status is None:
-            if self._told.get((POD_STATUS.name, key)) is not None:
-                yield from self.drop_pod_trouble_status(key)
-            return
-        named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
+        """Yield the events that log or clear the status of a Pod with trouble or with failed conditions."""
+        status, uid = extract_trouble_status(pod, source) or {}, pod.metadata.uid
+        failed = [] if "conditions" in status else extract_failed_conditions(pod, source)
+        if failed and not self._is_snapshot:
+            since = _first_transition(failed, at) if is_new else at
+            failed = self._lasting.conditions_to_log(key, uid, {**status, "conditions": failed}, since, at)
+        else:
+            self._lasting.note_recovery(key)
+        if failed:
+            status["conditions"] = failed
+        if status:
+            yield from self._log_pod_status(key, uid, status)
+        elif self._told.get((POD_STATUS.name, key)) is not None:
+            yield from self.drop(POD_STATUS, key)
+
+    def log_lasting_conditions(self, at: int) -> Iterator[ObjectObserved | ObjectGone]:
+        for key, uid, status in self._lasting.take_due(at):
+            yield from self._log_pod_status(key, uid, status)
+
+    def _log_pod_status(
+        self, key: str, uid: str, status: dict[str, Any]
+    ) -> Iterator[ObjectObserved | ObjectGone]:
+        namespace, _, name = key.partition("/")
+        named = {"name": name, "namespace": namespace, "uid": uid}
         body = encode_within_size_limit({"metadata": named, "status": status})
-        if not self._is_logged_unchanged(POD_STATUS, key, metadata.uid, body):
+        if not self._is_logged_unchanged(POD_STATUS, key, uid, body):
             check_read_object(POD_STATUS.name, key, body)
-            yield from self._log_object(
-                POD_STATUS, key, metadata.uid, body, self._pod_group_and_owner_subjects(key)
-            )
+            yield from self._log_object(POD_STATUS, key, uid, body, self._pod_group_and_owner_subjects(key))
             if HOOK.encode() in body:
-                self.hooked[key] = metadata.uid
+                self.hooked[key] = uid
 
     def drop(self, declared: ReadKind, key: str) -> Iterator[ObjectGone]:
         if (told := self._told.pop((declared.name, key))) is not None:
@@ -93,7 +121,8 @@ class ReadObserver:
                 self.hooked.pop(key)
             yield ObjectGone(key=key, kind=declared.name, uid=told.uid)
 
-    def drop_pod_trouble_status(self, key: str) -> Iterator[ObjectGone]:
+    def forget_pod(self, key: str) -> Iterator[ObjectGone]:
+        self._lasting.forget(key)
         return self.drop(POD_STATUS, key)
 
     def _is_logged_unchanged(self, declared: ReadKind, key: str, uid: str, body: bytes) -> bool:
@@ -129,3 +158,7 @@ class ReadObserver:
             subjects.append(to_indexable_key(f"{kind}/{namespace}{name}"))
             first = self._owners.get(subjects[-1])
         return tuple(dict.fromkeys(subjects))
+
+
+def _first_transition(conditions: list[dict[str, Any]], default: int) -> int:
+    return min(quote_condition(each, "").said.since or default for each in conditions)

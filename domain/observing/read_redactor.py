@@ -45,9 +45,11 @@ from ganger.domain.workloads.trimming.declaration import (
     MIN_PARALLELISM,
     REPLACED_SLICE,
     SLICE_LAYERS,
+    STATUS_CONDITIONS,
     TOPOLOGY_ANNOTATIONS,
     FieldContent,
     Fields,
+    merged_fields,
 )
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
 
@@ -125,9 +127,10 @@ class ReadRedactor(Redactor):
         manifest = msgspec.json.decode(payload.object)
         if declared is AUTOSCALER_STATUS:
             manifest["status"] = status_without_messages(manifest)
+        kept = merged_fields(STATUS_CONDITIONS, declared.kept)
         redacted = self._redact_by_field_rule(
             manifest,
-            {**declared.kept, SUMMARY: FieldContent.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}},
+            {**kept, SUMMARY: FieldContent.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}},
         )
         redacted["metadata"] = {**self._redact_fields(manifest["metadata"]), "name": key.split("/", 1)[-1]}
         if prefix := manifest["metadata"].get("generateName"):

@@ -28,7 +28,7 @@ from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, parse_declared_readers
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, has_only_conditions
 from ganger.domain.workloads.reporters.kubelet import HOOK
 from ganger.store.chain import StoredEvent
 from ganger.store.log import PAGE
@@ -301,6 +301,10 @@ class ObservedChangeDescriber:
             text = f"{manifest['by'] or 'an Event'} says{of}: {words}"
             may_block = about.get("uid") not in self._deleted_uids and "isNote" not in manifest
             return ObservedChange(text, may_block, (about["kind"], words))
+        if payload.kind == POD_STATUS.name and has_only_conditions(manifest["status"]):
+            words = "; ".join(map(_describe_condition, manifest["status"]["conditions"]))
+            pod = self._format_ref(Ref("Pod", ref.namespace, ref.name))
+            return ObservedChange(f"{pod} has {words}", said=(POD_STATUS.name, words))
         if payload.kind == POD_STATUS.name:
             described = list(_describe_pod_problems(manifest["status"]))
             problems = frozenset(problem for problem, _ in described)
@@ -394,6 +398,11 @@ def _wanted_pod_count(facts: JobFacts) -> int:
 
 def _describe_job_end(how: str, said: Quoted) -> str:
     return ": ".join(filter(None, (how, said.reason, said.message)))
+
+
+def _describe_condition(condition: Mapping[str, Any]) -> str:
+    parts = (f"{condition.get('type')}={condition.get('status')}", condition.get("message"))
+    return ": ".join(filter(None, parts))
 
 
 def _describe_pod_problems(status: Mapping[str, Any]) -> Iterator[tuple[PodProblem, str]]:

@@ -31,7 +31,7 @@ from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.recorder_pages import RecorderResumeState
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 10
+OBSERVER_REVISION: Final = 11
 """Raise it if the same objects give other events than before. Each record is then listed again, once.
 
 Otherwise the watches resume, and the log lacks a newly kept field until its object changes.
@@ -136,6 +136,7 @@ class RecordWriter:
                 )
                 payloads += reconciled(observed)
                 writers |= find_writers(seen, payloads, starts[-1], now)
+            payloads += observer.log_lasting_conditions(now)
             payloads += self._unreadable_kinds_events(observer, facts)
             try:
                 return self._commit(memory, payloads, writers, versions, now, listing=listing)

@@ -102,7 +102,8 @@ def _creation_refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...
         if newest and newest.said.last >= created and not has_run_since(job, part, newest.said.last):
             in_events.append(newest)
     in_status = (refusal_in_status(part.facts) for part in job.parts)
-    return (*in_events, *filter(None, in_status))
+    in_conditions = (parse_creation_refusal(each) for part in job.parts for each in part.reported_faults)
+    return (*in_events, *filter(None, in_status), *filter(None, in_conditions))
 
 
 def has_run_since(job: JobView, part: JobPart, refused: int) -> bool:

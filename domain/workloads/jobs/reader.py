@@ -12,6 +12,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.failed_conditions import FailedCondition, failed_conditions_of
 from ganger.domain.workloads.jobs.operators import OPERATORS, OperatorSignature
 from ganger.domain.workloads.trimming.declaration import ReadKind
 
@@ -250,6 +251,22 @@ class JobPart(NamedTuple):
         return None if self.reader is None else self.reader.declared
 
     @property
+    def failed_conditions(self) -> list[FailedCondition]:
+        failed = failed_conditions_of(self.manifest, self.reader.controller if self.reader else "")
+        return [each for each in failed if not self.is_routine(each.said)]
+
+    @property
+    def reported_faults(self) -> list[Quoted]:
+        """The conditions such as `ReplicaFailure`, unless the object has ended."""
+        has_ended = self.facts is not None and self.facts.has_ended
+        return [] if has_ended else [each.said for each in self.failed_conditions if each.is_fault]
+
+    def is_routine(self, said: Quoted) -> bool:
+        """Whether a Warning Event or a failed condition is ordinary for the object's kind."""
+        routine = self.reader and self.reader.routine_warning
+        return bool(routine and routine.match(f"{said.reason} {said.message}"))
+
+    @property
     def violates_job_kind(self) -> bool:
         """Whether the object's manifest does not match the JobKind that a user has declared for it."""
         return bool(self.reader and self.reader.is_of_user and self.manifest and self.facts is None)
@@ -345,7 +362,7 @@ class JobReader(ABC):
     """The kind of group without which its controller makes no Pod."""
 
     routine_warning: re.Pattern[str] | None = None
-    """Matches `REASON MESSAGE` of a Warning Event that is harmless, or only repeats a Pod or a scheduler."""
+    """Matches `REASON MESSAGE` of an Event or a condition that is harmless, or repeats another object."""
 
     in_the_way: str = ""
     """The objects that its user must delete before a change of its template starts it."""

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
 from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
@@ -32,7 +33,14 @@ it explains a stop, or is a message of a waiting Pod's own scheduler.
 
 SLOTS: Final = range(8)
 _SLOT_NAMES: Final = tuple(map(str, SLOTS))
+_MIN_REPEAT_US: Final = 60 * SECOND
+_MAX_REPEAT_US: Final = 3600 * SECOND
 _UNNAMED: Final = "an unnamed reporter"
+
+
+def repeat_interval_us(age_us: int) -> int:
+    """Return how long after its last logged occurrence an Event that has repeated for so long is logged."""
+    return min(max(age_us, _MIN_REPEAT_US), _MAX_REPEAT_US)
 
 
 def stored_event_key(namespace: str, uid: str, slot: int) -> str:

@@ -8,6 +8,7 @@ picked once for its text.
 import re
 from decimal import Decimal
 from functools import lru_cache
+from itertools import islice
 from sys import intern
 from typing import Any, Final, NamedTuple
 
@@ -17,13 +18,21 @@ from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
+from ganger.domain.workloads.failed_conditions import CONTAINERS_NOT_READY, failed_conditions_in
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
-from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, FieldContent, Fields, ReadKind
+from ganger.domain.workloads.trimming.declaration import (
+    ADMISSION_GATES,
+    CONDITIONS,
+    FieldContent,
+    Fields,
+    ReadKind,
+)
 from ganger.domain.workloads.trimming.observed_manifests import validate_indexable_name
 from ganger.domain.workloads.trimming.trimmed_objects import Source, Trimmed, TrimmedOwner, to_plain_json
 
 _MAX_DEPTH: Final = 32
 _MAX_DIGITS: Final = 30
+_MAX_CONDITIONS: Final = 16
 _MAX_CACHED_BYTES: Final = 16 << 10
 _COMMAND: Final = re.compile(r'(?<=exec: )\\*"[^"]*"')
 """A container runtime quotes the command that it cannot start."""
@@ -90,11 +99,28 @@ def pick_declared_fields(declared: ReadKind, source: Source, version: str = "") 
             left_out = declared.if_managed if name == "status" and not is_managed else ""
             if (kept := pick(declared, name, bytes(part), left_out)) is not None:
                 manifest[name] = kept
+    if b'"conditions"' in (status := bytes(parts.get("status", b""))):
+        manifest |= _status_with_failed_conditions(declared, status, manifest.get("status"))
     if declared.derive is not None:
         manifest = declared.derive(metadata.name, text) | manifest  # a dump has derived them already
     return PickedObject(
         key, metadata.uid, controlling_owner(metadata.owner_references), encode_within_size_limit(manifest)
     )
+
+
+def _status_with_failed_conditions(declared: ReadKind, text: bytes, picked: Any) -> dict[str, Any]:
+    """Return the field `status` with its failed conditions; nothing if it has none, or `picked` has all."""
+    kept = declared.kept.get("status", declared.kept.get("*", {}))
+    if isinstance(kept, FieldContent) or "conditions" in kept:
+        return {}
+    failed = trim_failed_conditions(decode_exactly(text))
+    return {"status": {**(decode_exactly(picked) if picked else {}), "conditions": failed}} if failed else {}
+
+
+def trim_failed_conditions(status: Any) -> list[dict[str, Any]]:
+    """Return the failed conditions for the log, without those that would flap with the probe of a Pod."""
+    failed = (each for each in failed_conditions_in(status) if each.get("reason") != CONTAINERS_NOT_READY)
+    return [select_fields(each, CONDITIONS) for each in islice(failed, _MAX_CONDITIONS)]
 
 
 def as_json(source: Source) -> bytes | msgspec.Raw:

@@ -43,6 +43,9 @@ CONDITIONS: Final[Fields] = {
     "message": FieldContent.TEXT,
 }
 
+STATUS_CONDITIONS: Final[Fields] = {"status": {"conditions": CONDITIONS}}
+"""A log stores the failed conditions of every kind. A kind declares this only if it needs all conditions."""
+
 MAX_POD_SETS: Final = 18
 """The limit for a Workload of Kueue 0.19. Earlier versions allow 10 or 8."""
 MIN_PARALLELISM: Final = "kueue.x-k8s.io/job-min-parallelism"

@@ -1,7 +1,7 @@
 """Reads objects as an API server has them, and makes the manifests that the log stores of them."""
 
 import hashlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -85,15 +85,20 @@ def decode_as(source: Source, form: type[Any]) -> Any:
     return msgspec.json.decode(source, type=form)
 
 
-def trimmed_manifest(kind: Kind, metadata: TrimmedMetadata, body: dict[str, Any]) -> msgspec.Raw:
+def trimmed_manifest(
+    kind: Kind, metadata: TrimmedMetadata, body: dict[str, Any], conditions: Sequence[object] = ()
+) -> msgspec.Raw:
     """Return the trimmed JSON of an object whose kind has no Trimmed struct and no Pod template."""
     own = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": msgspec.to_builtins(metadata)}
     if kind in CLAIM_KINDS:
         upgrade_to_v1(kind, body)
-        return msgspec.Raw(canonical_json(trim_claim_object(kind, body) | own))
-    trimmed = {field: body[field] for field in WHOLE_FIELDS if field in body} | own
+        trimmed = trim_claim_object(kind, body) | own
+    else:
+        trimmed = {field: body[field] for field in WHOLE_FIELDS if field in body} | own
     if kind in GROUP_KINDS and (claims := trimmed.pop("status", {}).get("resourceClaimStatuses")):
         trimmed["status"] = {"resourceClaimStatuses": claims}
+    if conditions:
+        trimmed["status"] = {**trimmed.get("status", {}), "conditions": conditions}
     return msgspec.Raw(canonical_json(trimmed))
 
 

@@ -203,6 +203,8 @@ class Tools:
             )
             if overview.not_looked_at and not jobs:
                 call.notes.append(overview.not_looked_at)
+            if overview.started_with_warnings and not name:
+                call.notes.append(overview.started_with_warnings_note)
             if namespace and not jobs:
                 call.notes.extend(waiting_jobs_hint(call.questions, name or namespace, at))
         fields = {

@@ -45,9 +45,9 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
                 row.append(truncate_line(cause.details, cause_width))
         page.add_blank_line()
         add_listing_table(page, (*heads, "CAUSE"), rows, align="<>><<~")
-    if jobs.guessed_shares_note:
+    for note in filter(None, (jobs.started_with_warnings_note, jobs.guessed_shares_note)):
         page.add_blank_line()
-        page.add_line(jobs.guessed_shares_note)
+        page.add_line(note)
     return page.text()
 
 

@@ -17,7 +17,7 @@ from ganger.cli.source.flags import hint_command
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
 from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage
 from ganger.domain.findings.shortage import Horizon
-from ganger.domain.findings.shown import ShownFinding
+from ganger.domain.findings.shown import ShownFinding, ShownWarning
 from ganger.domain.kube.wording import shorten_message
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
@@ -52,6 +52,7 @@ LINE_BUDGETS: Final = (LineBudget(13, 4, 2), LineBudget(12, 2, 1), LineBudget(10
 
 _LINES_WITH_NOTES: Final = 10
 _MAX_WARNINGS: Final = 3
+_MAX_WARNINGS_AFTER_START: Final = 5
 _MAX_QUOTE_CHARS: Final = 600
 _MAX_WARNING_CHARS: Final = 240
 _MAX_OTHER_CAUSES: Final = 4
@@ -187,22 +188,12 @@ def add_quoted_messages(
 ) -> None:
     """Add messages from the scheduler and other components, cut to the line budget if there is one."""
 
-    def add_message(label: str, lead: str, message: str, *, is_warning: bool = False) -> None:
-        if room is None:
-            page.add_quote(label, lead, message)
-            return
-        message = without_side_remarks(message, answer)
-        longest, most = (_MAX_WARNING_CHARS, room.warning) if is_warning else (_MAX_QUOTE_CHARS, room.quote)
-        page.add_quote(
-            label, lead, " ".join(shorten_message(message, longest).splitlines()), page.scale_line_count(most)
-        )
-
     quotes = dict(list(agreement_text_by_quote(answer).items())[: None if room is None else 1])
     for quote, opinion in quotes.items():
         who = ", ".join(filter(None, (quote.by, format_time_since(answer, quote.since, exact=exact))))
         page.add_labelled("Said by", "; ".join(filter(None, (who, opinion))))
         if quote.message:
-            add_message("", "", quote.message)
+            _add_message(page, answer, room, "", quote.message)
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_not_yet_shown(
@@ -210,12 +201,53 @@ def add_quoted_messages(
     )
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
     if has_message and answer.summary:
-        add_message("Message", "", answer.summary)
+        _add_message(page, answer, room, "Message", answer.summary)
     elif is_unsaid and not has_message and answer.waiting_since is not None and not (warnings or has_nodes):
         page.add_field_if_set("Said by", "no message of its scheduler was found")
-    for number, (about, each) in enumerate(warnings[: None if room is None else _MAX_WARNINGS]):
+    _add_warnings(page, answer, room, warnings[: None if room is None else _MAX_WARNINGS])
+
+
+def add_warnings_after_start(
+    page: TextLines, answer: Explanation, room: LineBudget | None, *, exact: bool
+) -> None:
+    """Add what still complains about a job that has started, with the time of each message."""
+    warnings = warnings_not_yet_shown(answer, (), repeats_stops=room is None)
+    shown = warnings[: None if room is None else _MAX_WARNINGS_AFTER_START]
+    dated = [
+        (f"{about}, {format_past_time(answer, each.last, exact=exact)}" if each.last else about, each)
+        for about, each in shown
+    ]
+    _add_warnings(page, answer, room, dated)
+    if len(shown) < len(warnings):
+        page.add_labelled("", f"and {len(warnings) - len(shown)} more; --level 2 shows all")
+
+
+def _add_warnings(
+    page: TextLines,
+    answer: Explanation,
+    room: LineBudget | None,
+    warnings: Sequence[tuple[str, ShownWarning]],
+) -> None:
+    for number, (about, each) in enumerate(warnings):
         lead = f"{about}: {each.reason}: " if each.reason else f"{about}: "
-        add_message("" if number else "Warnings", lead, each.message, is_warning=True)
+        _add_message(page, answer, room, "" if number else "Warnings", each.message, warning_lead=lead)
+
+
+def _add_message(
+    page: TextLines,
+    answer: Explanation,
+    room: LineBudget | None,
+    label: str,
+    message: str,
+    *,
+    warning_lead: str = "",
+) -> None:
+    if room is None:
+        page.add_quote(label, warning_lead, message)
+        return
+    longest, most = (_MAX_WARNING_CHARS, room.warning) if warning_lead else (_MAX_QUOTE_CHARS, room.quote)
+    lines = shorten_message(without_side_remarks(message, answer), longest).splitlines()
+    page.add_quote(label, warning_lead, " ".join(lines), page.scale_line_count(most))
 
 
 def add_remedies(

@@ -15,6 +15,7 @@ from ganger.cli.text.short_answer import (
     add_quoted_messages,
     add_remedies,
     add_stops,
+    add_warnings_after_start,
 )
 from ganger.cli.text.tables import add_table
 from ganger.cli.text.tree import add_group_tree_table, add_short_group_tree
@@ -119,6 +120,8 @@ def _add_causes_and_remedies(
         add_stops(page, answer, lists_all=exact)
     if in_doubt:
         add_quoted_messages(page, answer if is_whole else answer.before or answer, budget, exact=exact)
+    else:
+        add_warnings_after_start(page, answer, budget, exact=exact)
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
         page.add_labelled_lines("Now", wrap_lines(note_not_yet_shown(answer), page.fact_width, most))
     if answer.evicted is not None and not is_whole and not has_stop_line:

@@ -8,7 +8,7 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
-from ganger.domain.kube.kinds import NODE, POD, Kind
+from ganger.domain.kube.kinds import NODE, PERSISTENT_VOLUME_CLAIM, POD, Kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.observed_events import ReadScope, UnreadableKind
 from ganger.domain.observing.event_slots import may_be_worth_storing
@@ -28,11 +28,13 @@ from ganger.domain.workloads.reporters.disruptions import without_program_output
 from ganger.domain.workloads.trimming.claim_fields import CLAIM_FIELDS
 from ganger.domain.workloads.trimming.declaration import (
     ADMISSION_GATES,
+    STATUS_CONDITIONS,
     FieldContent,
     Fields,
     ReadKind,
     fields,
     fields_of_struct,
+    merged_fields,
 )
 from ganger.domain.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
@@ -151,7 +153,7 @@ def _field_tree_to_dump(api_group: str, kind: str, declared: ReadKind | None) ->
             else ()
         ),
         fields_of_struct(TrimmedEvent) if name in EVENTS else {},
-        {} if declared is None else declared.kept,
+        {} if declared is None else merged_fields(STATUS_CONDITIONS, declared.kept),
         {} if adapter is None else fields_of_struct(adapter.form),
         _EXTRA_JOB_FIELDS if declared is BatchJobReader.declared else {},
     ]
@@ -175,7 +177,7 @@ def _field_trees_of_builtin_kind(kind: Kind) -> list[Fields]:
                 "status": fields("resourceClaimStatuses", conditions=fields_of_struct(TrimmedCondition)),
             }
         ]
-    return [CLAIM_FIELDS.get(kind, whole)]
+    return [CLAIM_FIELDS.get(kind, whole), STATUS_CONDITIONS if kind is PERSISTENT_VOLUME_CLAIM else {}]
 
 
 def _union_of_fields(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Fields:

@@ -53,13 +53,13 @@ def write_sources_to_log(
     if cluster.state.position:
         raise StreamNotEmpty(cluster.log.stream, cluster.state.position)
     unread: list[NotUnderstood] = []
-    observer = Observer(readers=lambda: readers_in(cluster.state))
+    has_changes = any(source.kind in ("audit", "watch") for source in sources)
+    observer = Observer(readers=lambda: readers_in(cluster.state), is_snapshot=not has_changes)
     kinds = " and ".join(dict.fromkeys(source.kind for source in sources))
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
     scope = FULL_SCOPE.with_limits_of(*(source.scope for source in sources))
     uid = next((source.cluster for source in sources if source.cluster), "")
     moments = iter_releasing_mapped_pages(_merge_by_time(sources))
-    has_changes = any(source.kind in ("audit", "watch") for source in sources)
     done = 0
     first = list(islice(moments, BATCH_SIZE))
     clock.advance_to(first[0].at if first else clock.now())
@@ -82,6 +82,7 @@ def write_sources_to_log(
                 payloads += observer.observe(moment.seen, now)
                 if has_changes:
                     writers |= find_writers(moment.seen, payloads, start, now)
+            payloads += observer.log_lasting_conditions(now)
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if unread:
                 limits = ReadScope(unreadable=observer.unreadable_kinds())

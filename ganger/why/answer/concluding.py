@@ -25,7 +25,7 @@ from ganger.why.case.group_names import group_display_names
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
-from ganger.why.case.warnings import current_warnings
+from ganger.why.case.warnings import current_warnings, warnings_after_start
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
 from ganger.why.explaining.analysis import Analysis
@@ -56,7 +56,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         analysis=analysis,
         status=status,
         findings=shown,
-        warnings=() if started or not case.level else case.cached(current_warnings),
+        warnings=case.cached(warnings_after_start if started else current_warnings) if case.level else (),
         remedies=remedied.remedies
         or (with_reported[0].remedies if with_reported[:1] != list(findings[:1]) else ()),
         not_tried=remedied.not_tried,

@@ -4,98 +4,159 @@ No reason and no reporter is known here. An Event is over when its object has ma
 has come to its node or its image was pulled, a controller made a Pod, a queue admitted the job. A log has
 no time for the start of a container, so the Events of a running Pod or a bound claim are over after ten
 minutes. Evictions stay.
+
+Once a job has started, most of these warnings belong to its start. `warnings_after_start` has the others.
 """
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+import msgspec
+from msgspec.structs import replace
+
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.manifests import name_spec_and_status
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, PROGRESS, ROUTINE, is_eviction_event
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.objects import find_manifest
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.failed_conditions import (
+    CONTAINERS_NOT_READY,
+    FailedCondition,
+    failed_conditions_of,
+    quote_condition,
+)
+from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.read_kinds.events import (
+    KUBE_EVENT,
+    PROGRESS,
+    ROUTINE,
+    is_eviction_event,
+    repeat_interval_us,
+)
+from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.domain.workloads.read_kinds.pod_status import (
+    READY,
+    stored_failed_conditions,
+    stored_trouble_status,
+    unready_since,
+)
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import condition_of, workload_of_group
 
-_RECENT_US: Final = 600 * SECOND
-_BAD_IF_TRUE: Final = re.compile(
-    r"(?<!No)(?<!Not)(?:Fail|Error|Invalid|Stalled|Degraded|Exceeded|Evict|Preempt)"
-)
-_FINE_IF_FALSE: Final = re.compile(
-    r"Suspend|Paus|Complete|Finish|Succe|Terminat|Restart|Progress|Reconcil|Updat"
-)
-_KUBELET_CONDITIONS: Final = ("ContainersReady", "Initialized", "PodReadyToStartContainers", "Ready")
-"""The Pod conditions that only repeat the states of the containers."""
+RECENT_US: Final = 600 * SECOND
+_START_US: Final = 60 * SECOND
+"""For so long after the start of a job's last Pod, warnings are ordinary: a probe fails, a peer is absent."""
 _RACE_MESSAGE: Final = re.compile(r'(?<![\w.])([A-Za-z]++)[\w.]*+ "([^"]+)" (?:already exists|not found)$')
 
 
 class ObjectWarning(NamedTuple):
-    """A warning message about an object. `may_be_cause` is False if it is outdated or only a symptom."""
+    """A warning message about an object.
+
+    `may_be_cause` is False if it is outdated or only a symptom. `still_holds` is True if the object itself
+    shows that it is not over: it is a condition of a live object, or its Pod is not ready.
+    """
 
     about: Ref
     said: Quoted
     may_be_cause: bool = False
+    still_holds: bool = False
 
 
 def current_warnings(case: Case) -> list[ObjectWarning]:
     """Return the job's current warnings, the newest first. A simulated cluster and a copy have none."""
     if case.forked_at is not None or not (case.state.observed or case.state.read_objects):
         return []
+    groups = _all_groups_of_job(case)
     warnings = [
-        *_owner_and_group_warnings(case),
+        *_owner_warnings(case),
+        *_group_warnings(case, groups),
         *(each for pod in case.job.pods for each in _pod_warnings(case, pod)),
+        *_claim_warnings(case),
     ]
-    warnings += _claim_warnings(case)
+    if not warnings:
+        return []
     job_objects = {(_normalize_kind(part.ref.kind), part.ref.name) for part in case.job.parts}
-    job_objects |= {("podgroup", group.name) for group in _all_groups_of_job(case)}
+    job_objects |= {("podgroup", group.name) for group in groups}
     job_objects |= {("pod", pod.name) for pod in case.job.pods}
     current = (each for each in warnings if not _is_stale_cache_error(each.said, job_objects))
     return sorted(current, key=lambda each: (-each.said.last, not each.may_be_cause, each.about))
 
 
-def _owner_and_group_warnings(case: Case) -> Iterator[ObjectWarning]:
-    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
-
+def warnings_after_start(case: Case) -> list[ObjectWarning]:
+    """Return the warnings of a job that has started: those that still hold, and the recent ones."""
     job = case.job
-    last_created = max((pod.created_us for pod in job.pods), default=0)
-    for part in job.parts:
-        routine = part.reader and part.reader.routine_warning
-        quote = (
-            s
-            for s in case.kube_events_about(part.uid)
-            if not (routine and routine.match(f"{s.reason} {s.message}"))
-        )
-        yield from _event_warnings(part.ref, quote, since=last_created)
-        yield from _failed_condition_warnings(
-            part.ref, _parse_conditions(part.manifest, part.reader.controller if part.reader else "")
-        )
-    placed = max([last_created, *(pod.started_us or 0 for pod in job.pods)])
-    of_pods = {pod.uid for pod in job.pods}  # a gang without an object has the uid of one of its Pods
-    for group in (each for each in _all_groups_of_job(case) if each.uid not in of_pods):
-        key = group.key.removesuffix(suffixed_gang_key("", "Kueue"))
-        workload = find_manifest(case.state, KUEUE_WORKLOAD, key) if group.foreign else None
-        if workload is None or workload["metadata"]["uid"] != group.uid:
-            kind = "PodGroup" if group.foreign else group.kind
-            yield from _event_warnings(
-                Ref(kind, group.namespace, group.name), case.kube_events_about(group.uid), since=placed
-            )
+    if not job.bound or (job.parts and job.parts[0].facts and job.parts[0].facts.has_ended):
+        return []
+    settled = max(pod.started_us or pod.created_us for pod in job.bound) + _START_US
+    return [
+        each
+        for each in case.cached(current_warnings)
+        if each.still_holds or (each.said.last > settled and is_recent_warning(case, each.said))
+    ]
+
+
+def is_recent_warning(case: Case, said: Quoted) -> bool:
+    return _latest_occurrence(case, said) >= case.now - RECENT_US
+
+
+def _latest_occurrence(case: Case, said: Quoted) -> int:
+    """Return the latest time at which an Event can have occurred. A record skips most repetitions."""
+    age = said.last - said.since
+    return said.last + (repeat_interval_us(age) if age and not is_snapshot_without_history(case.state) else 0)
+
+
+def _owner_warnings(case: Case) -> Iterator[ObjectWarning]:
+    last_created = max((pod.created_us for pod in case.job.pods), default=0)
+    for part in case.job.parts:
+        events = (each for each in case.kube_events_about(part.uid) if not part.is_routine(each))
+        yield from _event_warnings(part.ref, events, since=last_created)
+        yield from _part_condition_warnings(part)
+
+
+def _part_condition_warnings(part: JobPart) -> Iterator[ObjectWarning]:
+    is_live = not (part.facts and part.facts.has_ended)
+    for each in part.failed_conditions:
+        yield ObjectWarning(part.ref, _with_message(each), each.is_fault and is_live, is_live)
+
+
+def _group_warnings(case: Case, groups: Iterable[Group]) -> Iterator[ObjectWarning]:
+    pods = case.job.pods
+    placed = max((max(pod.created_us, pod.started_us or 0) for pod in pods), default=0)
+    of_pods = {pod.uid for pod in pods}  # a gang without an object has the uid of one of its Pods
+    for group in (each for each in groups if each.uid not in of_pods):
+        workload = workload_of_group(case.state, group)
+        if workload is not None and workload["metadata"]["uid"] == group.uid:
+            yield from _workload_warnings(case, workload)
             continue
-        ref, conditions = Ref.parse(f"Workload/{key}"), _parse_conditions(workload, "kueue")
-        admitted = [said.since for name, value, said in conditions if (name, value) == ("Admitted", "True")]
-        yield from _event_warnings(ref, case.kube_events_about(group.uid), since=max(admitted, default=0))
-        # NoReservation only repeats that the Workload waits for quota.
-        conditions = [
-            each for each in conditions if (each[0], each[2].reason) != ("Admitted", "NoReservation")
-        ]
-        # Before its admission, a Workload has no Pods that could be ready.
-        yield from _failed_condition_warnings(
-            ref, (each for each in conditions if admitted or each[0] != "PodsReady")
-        )
+        ref = Ref("PodGroup" if group.foreign else group.kind, group.namespace, group.name)
+        yield from _event_warnings(ref, case.kube_events_about(group.uid), since=placed)
+        yield from _condition_warnings(ref, failed_conditions_of(_manifest_of_group(case, group), ""))
+
+
+def _manifest_of_group(case: Case, group: Group) -> Mapping[str, Any] | None:
+    if group.foreign:
+        return case.get(VOLCANO_POD_GROUP, group.name) or case.get(KAI_POD_GROUP, group.name)
+    return case.manifests_at([group.manifest])[group.manifest]
+
+
+def _workload_warnings(case: Case, workload: Mapping[str, Any]) -> Iterator[ObjectWarning]:
+    metadata, admitted = workload["metadata"], condition_of(workload, "Admitted")
+    ref, is_admitted = (
+        Ref("Workload", metadata["namespace"], metadata["name"]),
+        admitted.get("status") == "True",
+    )
+    since = quote_condition(admitted, "kueue").said.since if is_admitted else 0
+    yield from _event_warnings(ref, case.kube_events_about(metadata["uid"]), since=since)
+    # NoReservation only repeats that it waits for quota. Before its admission, it has no Pods to be ready.
+    conditions = (
+        each
+        for each in failed_conditions_of(workload, "kueue")
+        if each.said.reason != "NoReservation" and (is_admitted or each.type != "PodsReady")
+    )
+    yield from _condition_warnings(ref, conditions)
 
 
 def _all_groups_of_job(case: Case) -> list[Group]:
@@ -106,23 +167,38 @@ def _all_groups_of_job(case: Case) -> list[Group]:
 
 
 def _pod_warnings(case: Case, pod: Pod) -> Iterator[ObjectWarning]:
-    ref, status, by = Ref.parse(pod.subject), stored_trouble_status(case.state, pod), pod.spec.scheduler
-    is_settled = pod.phase == "Succeeded" or (pod.phase == "Running" and status is None)
-    yield from _event_warnings(
-        ref, case.kube_events_about(pod.uid), since=pod.started_us or 0, now=case.now if is_settled else None
-    )
-    conditions = _parse_conditions({"metadata": {}, "status": status}, "") if status else []
-    yield from _failed_condition_warnings(
-        ref, (each for each in conditions if each[0] not in _KUBELET_CONDITIONS)
-    )
-    is_refused = pod.node is None and not pod.terminal and by not in case.state.schedules
+    state, by = case.state, pod.spec.scheduler
+    events, conditions = case.kube_events_about(pod.uid), stored_failed_conditions(state, pod)
+    if not (events or conditions or pod.disruption or pod.node is None):
+        return
+    ref = Ref.parse(pod.subject)
+    yield from _pod_event_warnings(case, pod, events)
+    # That its containers are not ready is no message worth a quote, unlike that of a readiness gate.
+    quotable = (each for each in conditions if each.type != READY or _explains_unreadiness(each.said))
+    yield from _condition_warnings(ref, quotable)
+    is_refused = pod.node is None and not pod.terminal and by not in state.schedules
     for each, value in ((pod.condition if is_refused else None, "False"), (pod.disruption, "True")):
         if each is not None and each.status == value and each.message and each.reason != GATED:
             at = each.since
             who = by if each is pod.condition else ""
-            yield ObjectWarning(
-                ref, Quoted(by=who, reason=each.reason, message=each.message, since=at, last=at)
-            )
+            said = Quoted(by=who, reason=each.reason, message=each.message, since=at, last=at)
+            yield ObjectWarning(ref, said, still_holds=not pod.terminal)
+
+
+def _pod_event_warnings(case: Case, pod: Pod, events: Iterable[Quoted]) -> Iterator[ObjectWarning]:
+    unready = 0 if pod.phase == "Pending" else unready_since(case.state, pod)
+    is_well = unready is None and stored_trouble_status(case.state, pod) is None and pod.phase != "Failed"
+    for warning in _event_warnings(Ref.parse(pod.subject), events, since=pod.started_us or 0):
+        said = warning.said
+        if not is_well:
+            explains = unready is not None and _latest_occurrence(case, said) >= unready - _START_US
+            yield warning._replace(still_holds=explains and pod.deletion is None)
+        elif is_recent_warning(case, said) or is_eviction_event(said.reason, said.message):
+            yield warning._replace(may_be_cause=False)
+
+
+def _explains_unreadiness(said: Quoted) -> bool:
+    return bool(said.message) and said.reason != CONTAINERS_NOT_READY
 
 
 def _claim_warnings(case: Case) -> Iterator[ObjectWarning]:
@@ -130,9 +206,13 @@ def _claim_warnings(case: Case) -> Iterator[ObjectWarning]:
     keys = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
     for claim in filter(None, map(state.volumes.claims.get, sorted(keys))):
         ref = Ref("PersistentVolumeClaim", namespace, claim.name)
-        yield from _event_warnings(
-            ref, case.kube_events_about(claim.uid), now=case.now if claim.is_bound else None
-        )
+        for warning in _event_warnings(ref, case.kube_events_about(claim.uid)):
+            if not claim.is_bound:
+                yield warning
+            elif is_recent_warning(case, warning.said):
+                yield warning._replace(may_be_cause=False)
+        body = state.other_objects[PERSISTENT_VOLUME_CLAIM.name][f"{namespace}/{claim.name}"].body
+        yield from _condition_warnings(ref, failed_conditions_of(msgspec.json.decode(body), ""))
     # The State has no uid of a ResourceClaim, so its Events are found by its name.
     if names := {
         name
@@ -147,44 +227,25 @@ def _claim_warnings(case: Case) -> Iterator[ObjectWarning]:
                 yield from _event_warnings(Ref("ResourceClaim", namespace, name), case.kube_events_about(uid))
 
 
-def _event_warnings(
-    about: Ref, quotes: Iterable[Quoted], since: int = 0, now: int | None = None
-) -> Iterator[ObjectWarning]:
-    """Yield the eviction Events, and the warning Events newer than the object's last progress.
-
-    Pass `now` for a healthy object: its warnings then expire after ten minutes.
-    """
+def _event_warnings(about: Ref, quotes: Iterable[Quoted], since: int = 0) -> Iterator[ObjectWarning]:
+    """Yield the eviction Events, and the warning Events newer than the object's last progress."""
     events = list(quotes)
-    since = max(since, (now or 0) - _RECENT_US, *(each.last for each in events if each.reason in PROGRESS))
+    since = max([since, *(each.last for each in events if each.reason in PROGRESS)])
     for each in events:
         if is_eviction_event(each.reason, each.message):
             yield ObjectWarning(about, each)
         elif each.last >= since and each.reason not in ROUTINE:
-            yield ObjectWarning(
-                about, each, now is None and "the object has been modified" not in each.message
-            )
+            yield ObjectWarning(about, each, "the object has been modified" not in each.message)
 
 
-def _parse_conditions(manifest: Mapping[str, Any] | None, by: str) -> list[tuple[str, str, Quoted]]:
-    """Return (type, status, message) for each status condition; empty if they are malformed."""
-    try:
-        return [
-            (name := each.text("type"), each.text("status"), each.quote_status(by, reason or name, message))
-            for each in (name_spec_and_status(manifest)[2].items_of("conditions") if manifest else ())
-            for reason, message in [(each.text("reason"), each.text("message"))]
-        ]
-    except ValueError:
-        return []
+def _condition_warnings(about: Ref, conditions: Iterable[FailedCondition]) -> Iterator[ObjectWarning]:
+    return (ObjectWarning(about, _with_message(each), still_holds=True) for each in conditions)
 
 
-def _failed_condition_warnings(
-    about: Ref, conditions: Iterable[tuple[str, str, Quoted]]
-) -> Iterator[ObjectWarning]:
-    for name, value, said in conditions:
-        bad = "True" if _BAD_IF_TRUE.search(name) else "False"
-        is_fine = bad == "False" and _FINE_IF_FALSE.search(name) and not _BAD_IF_TRUE.search(said.reason)
-        if value == bad and said.message and not is_fine:
-            yield ObjectWarning(about, said)
+def _with_message(condition: FailedCondition) -> Quoted:
+    """Return the condition's quote. Without a message, it says which condition has failed."""
+    message = condition.said.message or f"{condition.type}={condition.status}"
+    return replace(condition.said, message=message)
 
 
 def _normalize_kind(word: str) -> str:

@@ -99,6 +99,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "ended_leader.EndedLeaderCheck",
         "under_way.InitContainerRunningCheck",
         "under_way.StartupInProgressCheck",
+        "running_pods.RunningPodsCheck",
     ),
 }
 

@@ -44,6 +44,7 @@ from ganger.why.case.cron_runs import is_cron_job
 from ganger.why.case.failed_pods import has_failed_part
 from ganger.why.case.kueue.stored import condition_of, workload_of_group
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
+from ganger.why.checks.startup.running_pods import has_current_complaints
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.why.waiting.many_jobs import (
@@ -102,17 +103,25 @@ def unstarted_jobs_overview(
         now = moment.now
     recorded = recorded_namespaces(state)
     limit = CheckTimeLimit(within_s)
+    complaining: list[str] = []
+
+    def note_started(case: Case) -> None:
+        if has_current_complaints(case):
+            complaining.append(case.ref.subject)
+        on_started(case)
+
     with asking_about_moment(cluster):
         has_pods = is_pod_list_trustworthy(cluster, state) and (
             recorded is None or namespace in (None, *recorded)
         )
-        items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started, limit))
+        items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, note_started, limit))
         gaps = describe_gaps_at(cluster, now, state)
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         namespace=namespace,
         items=items,
         unchecked=limit.refused,
+        started_with_warnings=tuple(sorted(complaining)) or UNSET,
         lacks=(
             *([_unchecked_jobs_note(limit.refused)] if limit.refused else ()),
             *_failed_checks_notes(items),

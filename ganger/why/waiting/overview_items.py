@@ -5,8 +5,9 @@ from msgspec import UNSET, UnsetType
 
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Outlook
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import JobCounts, ShownFinding
-from ganger.domain.kube.wording import by_count, guessed_gpu_shares_note
+from ganger.domain.kube.wording import by_count, count_noun, first_few, guessed_gpu_shares_note
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -70,6 +71,9 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Whether the API server refused to list the Pods of all namespaces."""
     unchecked: int = 0
     """How many jobs may wait, but were not checked in time. They are not in `items`, and `lacks` says so."""
+    started_with_warnings: tuple[str, ...] | UnsetType = UNSET
+    """The subjects of the jobs that have started, and have a current warning, a Pod that is not ready, or a
+    restart in the last ten minutes. Left out if there are none."""
 
     @property
     def is_complete(self) -> bool:
@@ -87,6 +91,18 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     def guessed_shares_note(self) -> str:
         """Return a note on the resources whose share of a GPU was guessed; empty if there are none."""
         return guessed_gpu_shares_note(name for each in self.items for name in each.unknown_shares or ())
+
+    @property
+    def started_with_warnings_note(self) -> str:
+        """Return one line on the jobs that have started and still have warnings; empty if there are none."""
+        jobs = [Ref.parse(each) for each in self.started_with_warnings or ()]
+        if not jobs:
+            return ""
+        names = first_few([f"{job.kind.lower()}/{job.name if self.namespace else job.key}" for job in jobs])
+        verbs = by_count(len(jobs), "has started, but has", "have started, but have")
+        return (
+            f"{count_noun(len(jobs), 'job')} {verbs} warnings, restarts or Pods that are not ready: {names}."
+        )
 
     @property
     def state_text(self) -> str:

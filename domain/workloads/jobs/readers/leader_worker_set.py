@@ -72,6 +72,7 @@ class LeaderWorkerSetReader(JobReader):
         )
     )
     controller = "lws-controller"
+    routine_warning = re.compile("AllGroupsReady ")  # `Available` keeps that reason when it turns False
     name_label = LEADER_WORKER_SET_NAME
     labelled_child = "StatefulSet"
     is_service = True

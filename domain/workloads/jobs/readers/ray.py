@@ -1,5 +1,6 @@
 """RayCluster, RayJob and RayService. Source: KubeRay, ray.io/v1."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
@@ -198,6 +199,7 @@ class RayClusterReader(JobReader):
             fields(spec=_CLUSTER_SPEC),
         ),
     )
+    routine_warning = re.compile("(?:RayClusterPodsProvisioning|HeadPodNotFound) |Unknown $")
     controller = "kuberay-operator"
     name_label = "ray.io/cluster"
     managers = (_OPERATOR,)

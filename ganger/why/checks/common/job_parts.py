@@ -13,6 +13,7 @@ from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
+from ganger.domain.workloads.read_kinds.pod_status import unready_since
 from ganger.why.case.case import Case
 
 _QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
@@ -33,12 +34,7 @@ def unfinished_job_objects(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
 
 def non_routine_events(case: Case, part: JobPart) -> Iterator[Quoted]:
     """Return the Events about `part` that are not routine for its kind, the newest first."""
-    routine = part.reader and part.reader.routine_warning
-    return (
-        said
-        for said in case.kube_events_about(part.uid)
-        if not (routine and routine.match(f"{said.reason} {said.message}"))
-    )
+    return (said for said in case.kube_events_about(part.uid) if not part.is_routine(said))
 
 
 def newest_warning_since_last_pod(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPart] | None:
@@ -56,14 +52,33 @@ def newest_warning_since_last_pod(case: Case, parts: Iterable[JobPart]) -> tuple
     return max(warnings, key=lambda each: each[0].last, default=None)
 
 
+def current_complaint_of_controller(case: Case) -> tuple[Phrase, Quoted] | None:
+    """Return a clause and a quote for the job's newest warning since its last Pod, or else for a fault.
+
+    The fault is a condition such as `ReplicaFailure`, which counts whatever its age.
+    """
+    job = case.job
+    warnings = ((said, part) for part in job.parts for said in non_routine_events(case, part))
+    newest = max(warnings, key=lambda each: each[0].last, default=None)
+    if newest is not None and newest[0].last >= max((pod.created_us for pod in job.pods), default=0):
+        said, part = newest
+        age = ", which is newer than all its Pods" if job.pods else ""
+        return (part.ref, f" has the warning {said.reason}{age}"), said
+    for part in job.parts:
+        for said in part.reported_faults:
+            return (part.ref, f" reports {said.reason} in a condition"), said
+    return None
+
+
 def last_readiness_failure(case: Case) -> tuple[Phrase, Quoted] | None:
     """Return a description and the Event of the newest failed readiness probe of a bound Pod, or None.
 
-    The Pod may be ready by now, since ganger does not record readiness.
+    The Pod may be ready by now. So if some Pods are known not to be ready, only they count.
     """
+    unready = [pod for pod in case.job.bound if unready_since(case.state, pod) is not None]
     failures = [
         (said, pod)
-        for pod in case.job.bound
+        for pod in unready or case.job.bound
         for said in case.kube_events_about(pod.uid)
         if said.reason == "Unhealthy" and said.message.startswith("Readiness probe")
     ]

@@ -17,9 +17,12 @@ from ganger.domain.workloads.jobs.reader import (
     OperatorStatus,
     is_active,
 )
+from ganger.domain.workloads.read_kinds.pod_status import unready_since
 from ganger.why.case.case import Case
+from ganger.why.case.warnings import is_recent_warning
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
+    current_complaint_of_controller,
     has_generic_status,
     kubectl_describe_remedy,
     last_readiness_failure,
@@ -58,7 +61,7 @@ class OperatorStatusCheck(Check):
             yield _controller_waits_finding(case, status)
         elif status.progress is OperatorProgress.WAITS_FOR_READY:
             if case.cached(enough_pods_run) or _are_first_pods_running(case, facts.order):
-                yield _not_ready_finding(case, status)
+                yield _refusal_instead_of_unreadiness(case) or _not_ready_finding(case, status)
         elif not case.cached(enough_pods_run):
             return
         elif status.progress is OperatorProgress.UNREADY:
@@ -102,6 +105,25 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
         clauses=tuple(clauses),
         said=status.said,
         remedies=remedies,
+    )
+
+
+def _refusal_instead_of_unreadiness(case: Case) -> Finding | None:
+    """Return the controller's own complaint, if no Pod supports the guess that it waits for readiness."""
+    is_unready = any(unready_since(case.state, pod) is not None for pod in case.job.bound)
+    probe = last_readiness_failure(case)
+    if is_unready or (probe and is_recent_warning(case, probe[1])):
+        return None
+    if (complaint := current_complaint_of_controller(case)) is None:
+        return None
+    clause, said = complaint
+    return Finding(
+        code=Code.CONTROLLER_WARNS,
+        status=Effect.BLOCKS,
+        summary=("its Pods run, but its controller reports a fault",),
+        clauses=(clause,),
+        said=said,
+        remedies=(_fault_remedy(case, case.job.parts[0], said),),
     )
 
 
@@ -259,6 +281,7 @@ class ControllerWarningEventCheck(Check):
                 summary=("its controller could not create something that it may need",),
                 clauses=((part.ref, f" had the warning {said.reason} at {rfc3339(said.last)}"),),
                 said=said,
+                repeats=(Code.CONTROLLER_WARNS,),
             )
 
 

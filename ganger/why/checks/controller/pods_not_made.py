@@ -18,6 +18,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
+    current_complaint_of_controller,
     has_generic_status,
     is_suspended_by_queue,
     kubectl_describe_remedy,
@@ -77,19 +78,16 @@ class PodsNotCreatedCheck(Check):
             top.reader.controller,
         )
         delay = next(_normal_delay_reasons(case), None)
-        warnings = [(each, part.ref) for part in job.parts for each in non_routine_events(case, part)]
-        warning, warned = max(warnings, key=lambda each: each[0].last) if warnings else (None, None)
+        warnings = (each for part in job.parts for each in non_routine_events(case, part))
+        warning = max(warnings, key=lambda each: each.last, default=None)
         roles = ", ".join(count_noun(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else count_noun(missing, "Pod")
         summary = (
             f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'does', 'do')} not exist",
         )
         not_made = (f"{controller} has not created {lacks}",)
-        if (
-            warning is not None
-            and warned is not None
-            and warning.last >= max((pod.created_us for pod in job.pods), default=0)
-        ):
+        if complaint := current_complaint_of_controller(case):
+            reports, said = complaint
             heed = replace(
                 kubectl_describe_remedy(top, "remove the cause that the warning names"), kind=Fix.READ_WARNING
             )
@@ -97,17 +95,9 @@ class PodsNotCreatedCheck(Check):
                 code=Code.CONTROLLER_WARNS,
                 status=Effect.BLOCKS,
                 summary=summary,
-                clauses=(
-                    not_made,
-                    (
-                        warned,
-                        f" has the warning {warning.reason}, which is newer than all its Pods"
-                        if job.pods
-                        else f" has the warning {warning.reason}",
-                    ),
-                ),
-                said=warning,
-                remedies=(heed_message_or_read_log(case, Stage.CONTROLLER, warning, heed),),
+                clauses=(not_made, reports),
+                said=said,
+                remedies=(heed_message_or_read_log(case, Stage.CONTROLLER, said, heed),),
             )
             return
         if leaving := [(Ref.parse(pod.subject),) for pod in job.pods if pod.deletion and not pod.terminal]:
