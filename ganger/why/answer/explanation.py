@@ -375,7 +375,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     """For an observed cluster, the version of Kubernetes whose rules ganger applied."""
     warnings: tuple[ShownWarning, ...] | UnsetType = UNSET
     """The current Kubernetes Events, failed conditions and evictions of the job's objects, the newest first.
-    Left out if there are none, or if the job has started."""
+    For a job that has started, only those that still hold or are recent. Left out if there are none."""
 
     @property
     def waits_for_victims(self) -> bool:
