@@ -38,6 +38,7 @@ class Code:
     QUEUE_ADMISSION_CHECK: Final = "queue.admissionCheck"
     QUEUE_BEHIND_ANOTHER: Final = "queue.behindAnother"
     QUEUE_BORROWING_BLOCKED: Final = "queue.borrowingBlocked"
+    QUEUE_CONTROLLER_DOWN: Final = "queue.controllerDown"
     QUEUE_DEACTIVATED: Final = "queue.deactivated"
     QUEUE_FINISHED: Final = "queue.finished"
     QUEUE_HAS_QUOTA: Final = "queue.hasQuota"

@@ -32,6 +32,8 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
     ),
     Stage.QUEUE: (
         "kueue.not_queued.FinishedOrRemoteWorkloadCheck",
+        "kueue.rejected.RejectedWorkloadCheck",
+        "controller_down.QueueControllerDownCheck",
         "kueue.stops.WorkloadPreconditionsCheck",
         "kueue.turn.OverdueEvictionCheck",
         "kueue.not_queued.LeftoverWorkloadCheck",

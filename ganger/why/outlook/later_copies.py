@@ -21,6 +21,7 @@ from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end, running_job_of
+from ganger.why.checks.awaited.idle_holders import quota_holder_of
 from ganger.why.checks.awaited.stalled_jobs import own_groups_of, unfinished_workload
 from ganger.why.checks.started import enough_pods_are_bound, is_pod_running
 from ganger.why.trial.job_removal import group_deleted_event, pod_deleted_event
@@ -96,7 +97,7 @@ def _find_users_of_quota_alone(case: Case) -> list[Ref]:
     pending = (pod for pod in state.pods.values() if pod.node is None and not pod.terminal)
     jobs = [running_job_of(case, pod) for pod in pending if pod.namespace in limited]
     gangs = (*state.groups.values(), *state.composites.values())
-    jobs += (case.job_of(each) for each in gangs if each.foreign and each.key not in workloads)
+    jobs += (quota_holder_of(case, each) for each in gangs if each.foreign and each.key not in workloads)
     if CLUSTER_QUEUE.name in state.read_objects:
         from ganger.why.case.kueue.queued_workload import KueueSnapshot
 

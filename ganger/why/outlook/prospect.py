@@ -24,6 +24,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
+from ganger.why.checks.awaited.idle_holders import is_new_gang_without_pods
 from ganger.why.checks.awaited.stalled_jobs import describe_job_time_limit, diagnose_stalled_job
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
@@ -348,6 +349,7 @@ class EndsOfOtherJobs:
         limited = [job for job in stuck if describe_job_time_limit(case.for_other_job(job))]
         return [
             *limited,
+            *(job for job in jobs if is_new_gang_without_pods(case.for_other_job(job))),
             *(job for job, each in (self._left or {}).items() if each.outlook is Outlook.UNKNOWN),
         ]
 

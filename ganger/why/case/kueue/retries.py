@@ -9,7 +9,7 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.reporters.disruptions import may_precede_admission
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.kueue.stored import condition_of, stored_workload_manifest
+from ganger.why.case.kueue.stored import condition_of, has_finished, stored_workload_manifest
 
 
 def deactivation_time(case: Case) -> int | None:
@@ -24,10 +24,21 @@ def deactivation_time(case: Case) -> int | None:
 
 
 def was_rejected_by_check(case: Case) -> bool:
-    """Whether an AdmissionCheck has deactivated the job. No copy shows what it would say at the next try."""
+    """Whether an AdmissionCheck has rejected the job. No copy shows what it would say at the next try."""
+    if rejecting_check(case) is not None:
+        return True
     if deactivation_time(case) is None:
         return False
     return may_precede_admission(condition_of(stored_workload_manifest(case) or {}, "Evicted")["reason"])
+
+
+def rejecting_check(case: Case) -> Manifest | None:
+    """Return the Workload's entry of a check that says Rejected. Kueue resets it at the eviction."""
+    workload = stored_workload_manifest(case)
+    if workload is None or has_finished(workload):
+        return None
+    checks = (workload.get("status") or {}).get("admissionChecks") or ()
+    return next((each for each in checks if each.get("state") == "Rejected"), None)
 
 
 def is_set_aside(case: Case) -> bool:

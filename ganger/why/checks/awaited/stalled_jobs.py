@@ -1,6 +1,5 @@
-"""Detects stalled jobs, for which waiting is in vain: they have ended, have no owner, or cannot start up."""
+"""Detects stalled jobs, for which waiting is in vain: they are idle, have no owner, or cannot start up."""
 
-import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -13,12 +12,12 @@ from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.headline import sort_headline_first
 from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.job_view import unshared_root_groups
+from ganger.domain.workloads.jobs.job_view import JobView, unshared_root_groups
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.jobs.readers.batch import DEFAULT_BACKOFF_LIMIT
+from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.kubelet import container_reports
@@ -26,8 +25,18 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.stored import (
     condition_of,
     has_finished,
+    is_workload_admitted,
     stored_workload_manifest,
 )
+from ganger.why.checks.awaited.idle_holders import (
+    CLEANUP_US,
+    empty_volcano_groups,
+    is_abandoned,
+    is_named_in_template,
+    why_job_wants_no_pods,
+)
+from ganger.why.checks.common.in_the_way import ganger_why_command
+from ganger.why.checks.common.job_parts import metadata_of
 from ganger.why.checks.common.program_logs import KUEUE, check_program_runs_remedy
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import enough_pods_run, is_pod_running
@@ -38,8 +47,7 @@ if TYPE_CHECKING:
 
 _PREBUILT: Final = "kueue.x-k8s.io/prebuilt-workload-name"
 _JOB_UID: Final = "kueue.x-k8s.io/job-uid"
-_CLEANUP_US: Final = 60 * SECOND
-"""The time that controllers get to clean up after a job."""
+_IF_UNUSED: Final = "no job will use it"
 _DEADLOCKS: Final = (Code.SCHEDULING_DEADLOCK, Code.CREATION_DEADLOCK)
 _CRASHES: Final = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 _MANY_RESTARTS: Final = DEFAULT_BACKOFF_LIMIT
@@ -50,7 +58,7 @@ class StalledJob(NamedTuple):
     """A job that uses resources and will not end until someone acts; `clause` gives the reason.
 
     `deletion` is the remedy that deletes it, `inquiry` the remedy to investigate it or its controller.
-    `after_deletion` says what else the deletion leads to.
+    `after_deletion` says what else the deletion leads to, and `condition` when it is right.
     """
 
     job: Ref
@@ -58,6 +66,7 @@ class StalledJob(NamedTuple):
     deletion: Remedy | None
     inquiry: Remedy | None = None
     after_deletion: str = ""
+    condition: str = ""
 
 
 def deletion_of_all(stalled: Sequence[StalledJob]) -> Remedy | None:
@@ -66,9 +75,10 @@ def deletion_of_all(stalled: Sequence[StalledJob]) -> Remedy | None:
     if not deletions or len(deletions) < len(stalled):
         return None
     effects = dict.fromkeys(f"; {each.after_deletion}" for each in stalled if each.after_deletion)
+    conditions = dict.fromkeys(f", if {each.condition}" for each in stalled if each.condition)
     return Remedy(
         kind=Fix.DELETE if any(each.kind == Fix.DELETE for each in deletions) else Fix.DELETE_OBJECT,
-        phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions), *effects),
+        phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions), *conditions, *effects),
         edits=tuple(edit for each in deletions for edit in each.edits),
         subjects=tuple(subject for each in deletions for subject in each.subjects),
         commands=tuple(command for each in deletions for command in each.commands),
@@ -105,11 +115,11 @@ def diagnose_ended_job_leftovers(case: Case) -> StalledJob | None:
     """Return a StalledJob if the job has ended but still has Pods or a Workload; else None."""
     facts = case.job.parts[0].facts if case.job.parts else None
     end = None if facts is None else facts.succeeded or facts.failed
-    if facts is None or end is None or case.now - end.since < _CLEANUP_US:
+    if facts is None or end is None or case.now - end.since < CLEANUP_US:
         return None
     has_ended = (case.ref, f" has {'succeeded' if facts.succeeded else 'failed'}, but ")
     if pods := list(filter(is_active, case.job.pods)):
-        left = (*_list_pod_names(pods), f" {by_count(len(pods), 'is', 'are')} left over")
+        left = (*_list_names(pods), f" {by_count(len(pods), 'is', 'are')} left over")
         return StalledJob(case.ref, (*has_ended, *left), _delete_pods_remedy(case, pods))
     if (workload := unfinished_workload(case)) is not None and not case.job.bound:
         return _diagnose_leftover_workload(case, workload, (*has_ended, workload, " is left over"))
@@ -137,7 +147,7 @@ def _diagnose_ownerless_workload(case: Case) -> StalledJob | None:
     """Return a StalledJob for a hand-made Workload without owner or Pods. No deletion is suggested."""
     if case.job.pods or (workload := unfinished_workload(case)) is None:
         return None
-    is_new = any(case.now - group.created_us < _CLEANUP_US for group in case.job.groups)
+    is_new = any(case.now - group.created_us < CLEANUP_US for group in case.job.groups)
     if is_new or (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"].get("ownerReferences"):
         return None
     inquiry = Remedy(
@@ -146,6 +156,26 @@ def _diagnose_ownerless_workload(case: Case) -> StalledJob | None:
         subjects=(workload.subject,),
     )
     return StalledJob(case.ref, (workload, " has no owner and no Pods"), None, inquiry)
+
+
+def _diagnose_idle_holder(case: Case) -> StalledJob | None:
+    """Return a StalledJob if the job keeps quota, but has no Pods and wants none. The job is spared."""
+    groups = empty_volcano_groups(case)
+    if groups and all(is_abandoned(case, group) for group in groups):
+        clause = (*_list_names(groups), " has no owner and no Pods")
+        return StalledJob(case.ref, clause, _delete_groups_remedy(groups), condition=_IF_UNUSED)
+    if not (reason := why_job_wants_no_pods(case)):
+        return None
+    is_idle = (case.ref, f" {reason}, but ")
+    if groups:
+        clause = (*is_idle, *_list_names(groups), " keeps its quota")
+        is_by_hand = any(is_named_in_template(case, group) for group in groups)
+        condition = _IF_UNUSED if is_by_hand else ""
+        return StalledJob(case.ref, clause, _delete_groups_remedy(groups), condition=condition)
+    if is_workload_admitted(case) and (workload := unfinished_workload(case)) is not None:
+        stalled = _diagnose_leftover_workload(case, workload, (*is_idle, workload, " keeps its quota"))
+        return stalled._replace(deletion=None) if _has_prebuilt_workload(case.job) else stalled
+    return None
 
 
 def _diagnose_leftover_workload(case: Case, workload: Ref, clause: Phrase) -> StalledJob:
@@ -195,9 +225,12 @@ def _effect_of_workload_deletion(case: Case, dead: "DeadWorkload") -> str | None
         return "deletes the ended Pods, with their logs"
     if not (dead.is_evicted and dead.workload.active and job.parts and job.parts[0].manifest):
         return None
-    metadata = job.parts[0].manifest["metadata"]
-    is_prebuilt = any(_PREBUILT in (metadata.get(field) or {}) for field in ("labels", "annotations"))
-    return None if is_prebuilt else "queues the evicted job again"
+    return None if _has_prebuilt_workload(job) else "queues the evicted job again"
+
+
+def _has_prebuilt_workload(job: JobView) -> bool:
+    metadata = metadata_of(job.parts[0])
+    return any(_PREBUILT in (metadata.get(field) or {}) for field in ("labels", "annotations"))
 
 
 def _diagnose_stall(case: Case) -> StalledJob | None:
@@ -206,7 +239,8 @@ def _diagnose_stall(case: Case) -> StalledJob | None:
     found = diagnose_ended_job_leftovers(case) or diagnose_orphan_workload(case)
     if found is None and (dead := dead_workload_of(case)):
         return describe_dead_workload(case, dead)
-    if (found := found or _diagnose_ownerless_workload(case)) or enough_pods_run(case):
+    found = found or _diagnose_ownerless_workload(case) or _diagnose_idle_holder(case)
+    if found or enough_pods_run(case):
         return found
     is_partly_running = case.job.pods_need_each_other is None and _has_running_pods(case)
     cause = None if is_partly_running or not case.job.bound else _lasting_startup_fault(case)
@@ -223,7 +257,7 @@ def _is_job_deleted(case: Case) -> bool:
     if top is None or top.declared is None or top.manifest is not None:
         return False
     is_listed = any((top.declared.name, place) in case.state.listed for place in ("", case.ref.namespace))
-    return is_listed and all(case.now - group.created_us >= _CLEANUP_US for group in case.job.groups)
+    return is_listed and all(case.now - group.created_us >= CLEANUP_US for group in case.job.groups)
 
 
 def unfinished_workload(case: Case) -> Ref | None:
@@ -271,7 +305,7 @@ def _ask_why_remedy(ref: Ref, trouble: str) -> Remedy:
         kind=Fix.REPAIR_OTHER_JOB,
         phrase=("find out why ", ref, f" {trouble}, and have it corrected"),
         subjects=(ref.subject,),
-        commands=(shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace)),),
+        commands=(ganger_why_command(ref),),
         is_exact_repair=True,
     )
 
@@ -304,7 +338,7 @@ def _delete_pods_remedy(case: Case, pods: Sequence[Pod]) -> Remedy | None:
         return _delete_job_remedy(case, does_no_work=True)
     return Remedy(
         kind=Fix.DELETE,
-        phrase=("delete ", *_list_pod_names(pods)),
+        phrase=("delete ", *_list_names(pods)),
         edits=tuple(DeleteObject(POD.name, pod.key) for pod in pods),
         subjects=(case.ref.subject,),
         commands=(kubectl("delete", "pod", *(pod.name for pod in pods), namespace=case.ref.namespace),),
@@ -323,5 +357,18 @@ def _delete_workload_remedy(workload: Ref) -> Remedy:
     )
 
 
-def _list_pod_names(pods: Iterable[Pod]) -> Phrase:
-    return join_first_few((Ref.parse(pod.subject),) for pod in pods)
+def _delete_groups_remedy(groups: Sequence[Group]) -> Remedy:
+    """Return the remedy that deletes PodGroups of Volcano."""
+    refs = [Ref.parse(group.subject) for group in groups]
+    return Remedy(
+        kind=Fix.DELETE_OBJECT,
+        phrase=("delete ", *_list_names(groups)),
+        edits=tuple(DeleteObject(group.kind, group.key) for group in groups),
+        subjects=tuple(each.subject for each in refs),
+        commands=tuple(kubectl_delete(each, group=VOLCANO_POD_GROUP.kind.group) for each in refs),
+        stops_no_work=True,
+    )
+
+
+def _list_names(records: Iterable[Pod | Group]) -> Phrase:
+    return join_first_few((Ref.parse(each.subject),) for each in records)

@@ -14,16 +14,16 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, KAI_LAST_START, KAI_POD_GROUP
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.binder import parse_bind_failure
-from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
+from ganger.why.checks.common.in_the_way import diagnose_obstacle
+from ganger.why.checks.common.outages import outage_of
 from ganger.why.checks.common.pod_faults import (
     PodFault,
     findings_from_pod_faults,
@@ -32,6 +32,7 @@ from ganger.why.checks.common.pod_faults import (
 )
 from ganger.why.checks.common.program_logs import ClusterComponent, check_program_runs_remedy
 
+KAI_BINDER: Final = ClusterComponent("KAI's binder", OperatorSignature("binder"))
 _BINDER_TIMEOUT_US: Final = 60 * SECOND
 """A binder that works has an answer by then: it waits 40 seconds for a reservation Pod."""
 _RESERVATION_POD_PATTERN: Final = re.compile(r"reservation pod to allocate: ([\w.-]+/[\w.-]+)")
@@ -44,7 +45,7 @@ class UnboundByKaiBinderCheck(Check):
     - `binding.binderFailed`: KAI's binder reports an error. For a Pod that shares a GPU, check that KAI's
       reservation Pod starts.
     - `binding.waitsForBinder`: KAI's scheduler has made a BindRequest, and no binder has answered it. After a
-      minute, the status becomes `blocks`.
+      minute, or if the binder does not run, the status becomes `blocks`.
     """
 
     codes = ("binding.binderFailed", Code.BINDING_WAITS_FOR_BINDER)
@@ -109,16 +110,19 @@ def _bind_request_creation_time(request: Mapping[str, Any]) -> int:
 
 def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault:
     is_late = bool(since) and case.now - since > _BINDER_TIMEOUT_US
-    check = check_program_runs_remedy(case, ClusterComponent("KAI's binder", OperatorSignature("binder")))
-    check = replace(
-        check, kind=Fix.START_BINDER, commands=check.commands if check.subjects else (_FIND_BINDER,)
-    )
+    clauses: tuple[Phrase, ...] = ((f"{evidence}, and a binder that works answers within a minute",),)
+    if outage := outage_of(case, KAI_BINDER.pods):
+        clauses = (outage.clause, *clauses)
+        remedy = outage.remedy
+    else:
+        check = check_program_runs_remedy(case, KAI_BINDER)
+        remedy = check if check.subjects else replace(check, commands=(_FIND_BINDER,))
     return PodFault(
         UnboundByKaiBinderCheck.codes[1],
         "got a node from KAI's scheduler, but no binding from its binder",
-        ((f"{evidence}, and a binder that works answers within a minute",),),
-        (check,),
-        status=Effect.BLOCKS if is_late else Effect.WAITS,
+        clauses,
+        (replace(remedy, kind=Fix.START_BINDER),),
+        status=Effect.BLOCKS if is_late or outage else Effect.WAITS,
         since=since,
     )
 
@@ -131,22 +135,21 @@ def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
         Fix.FIX_BINDING, "fix what the binder reports; its log has more details", _FIND_BINDER
     )
     if found := _RESERVATION_POD_PATTERN.search(error.message):
-        reserver, is_lasting = Ref.parse(f"Pod/{found[1]}"), True
-        state = Private(reserver, _container_wait_reason_suffix(case, reserver), "")
-        why = ("KAI's binder reserves a shared GPU with ", reserver, ", which did not start", state)
-        remedy = ("make KAI's reservation Pods start: see the Events of ", reserver)
-        remedies = (
-            Remedy(kind=Fix.FIX_BINDING, phrase=remedy, commands=(kubectl_on_object("describe", reserver),)),
-        )
+        why, remedy = _diagnose_reservation_pod(case, Ref.parse(f"Pod/{found[1]}"))
+        remedies = (remedy,)
+        is_lasting = True
     status = Effect.BLOCKS if is_lasting else Effect.WAITS
     return PodFault(UnboundByKaiBinderCheck.codes[0], "could not be bound", (why,), remedies, error, status)
 
 
-def _container_wait_reason_suffix(case: Case, ref: Ref) -> str:
-    pod = case.state.pods.get(ref.key)
-    status = stored_trouble_status(case.state, pod) if pod else None
-    waiting = (each for each in container_reports(status or {}) if each.waits)
-    return next((f" ({each.waits}, image {each.image})" for each in waiting), "")
+def _diagnose_reservation_pod(case: Case, pod: Ref) -> tuple[Phrase, Remedy]:
+    """Return a clause on the reservation Pod, and its remedy. The binder deletes it after each failure."""
+    why = ("KAI's binder reserves a shared GPU with ", pod, ", which did not start")
+    real = case.original or case
+    if pod.key in real.state.pods and (obstacle := diagnose_obstacle(real, pod)):
+        return (*why, obstacle.reason), obstacle.remedy(Fix.FIX_BINDING)
+    phrase = ("make KAI's reservation Pods start: see the Events of ", pod)
+    return why, Remedy(kind=Fix.FIX_BINDING, phrase=phrase, commands=(kubectl_on_object("describe", pod),))
 
 
 def kai_pod_groups(case: Case) -> list[dict[str, Any]]:

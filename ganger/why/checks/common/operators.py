@@ -1,48 +1,29 @@
 """Diagnoses the operator of a job that gets no Pods: it is absent, down, or watches other namespaces."""
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from collections.abc import Sequence
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.advising.unread_objects import is_pod_list_trustworthy
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref
-from ganger.domain.kube.kinds import POD
+from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import WATCHED, OperatorSignature, looks_like_operator
-from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.operators import OperatorSignature, looks_like_operator
 from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
-from ganger.domain.workloads.read_scope import has_unreadable, lacks_other_namespaces
-from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.started import failing_containers, is_pod_running
+from ganger.why.checks.common.in_the_way import diagnose_obstacle
+from ganger.why.checks.common.installations import Installation, installations_in, were_all_pods_read
+from ganger.why.checks.common.outages import Outage, outage_from, outage_of_installation
+from ganger.why.checks.started import is_pod_running
 
 KUBE_CONTROLLER_MANAGER: Final = OperatorSignature("kube-controller-manager")
 _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z][a-z]*")
 _GENERIC_KIND_WORDS: Final = frozenset("app application cluster deployment job run service set".split())
 _BY_NAME: Final = ", which by its name is the operator of this kind, "
-
-
-class _Installation(NamedTuple):
-    """An installed operator: a Deployment with its Pods, or a lone Pod. `watched` lists its namespaces.
-
-    An empty `watched` means all namespaces; None means unknown.
-    """
-
-    ref: Ref
-    pods: Sequence[Pod]
-    watched: Sequence[str] | None = None
-    is_scaled_to_zero: bool = False
-
-    def ignores_namespace(self, namespace: str) -> bool:
-        return bool(self.watched and namespace not in self.watched)
 
 
 class _Diagnosis(NamedTuple):
@@ -75,7 +56,7 @@ def lacks_operator(case: Case) -> bool:
     if (
         operator is KUBE_CONTROLLER_MANAGER
         or is_like_pseudonym(case.ref.name)
-        or not _were_all_pods_read(case)
+        or not were_all_pods_read(case)
     ):
         return False
     found = _find_operator_installation(case, operator)
@@ -119,11 +100,12 @@ def operator_signature_of(part: JobPart) -> OperatorSignature:
     )
 
 
-def _find_operator_installation(case: Case, operator: OperatorSignature) -> _Installation | None:
+def _find_operator_installation(case: Case, operator: OperatorSignature) -> Installation | None:
     """Return the installation of `operator`, preferring one for the job's namespace, then a running one."""
     place = case.ref.namespace
+    operators = (each for each in installations_in(case.state) if looks_like_operator(each.ref.name))
     return min(
-        (each for each in _operator_installations(case.state) if operator.matches_name(each.ref.name)),
+        (each for each in operators if operator.matches_name(each.ref.name)),
         key=lambda each: (
             each.ignores_namespace(place),
             not any(is_pod_running(case, pod) for pod in each.pods),
@@ -134,7 +116,7 @@ def _find_operator_installation(case: Case, operator: OperatorSignature) -> _Ins
     )
 
 
-def _preferred_operator_pod(case: Case, installation: _Installation) -> Pod:
+def _preferred_operator_pod(case: Case, installation: Installation) -> Pod:
     return next((pod for pod in installation.pods if is_pod_running(case, pod)), installation.pods[0])
 
 
@@ -144,7 +126,7 @@ def _diagnose_absent_operator(case: Case, operator: OperatorSignature) -> _Diagn
         return _Diagnosis()  # a managed cluster does not show its control plane
     if is_like_pseudonym(case.ref.name):
         return _Diagnosis([("ganger cannot tell whether its operator runs: the names seem to be redacted",)])
-    if not _were_all_pods_read(case):
+    if not were_all_pods_read(case):
         return _Diagnosis([("ganger cannot tell whether its operator runs: not all Pods were read",)])
     name = top.reader.controller
     if top.reader.operator_signature(top.manifest) is None:
@@ -160,13 +142,9 @@ def _diagnose_absent_operator(case: Case, operator: OperatorSignature) -> _Diagn
 
 
 def _diagnose_installed_operator(
-    case: Case, operator: OperatorSignature, installation: _Installation
+    case: Case, operator: OperatorSignature, installation: Installation
 ) -> _Diagnosis:
-    clauses, remedies = (
-        _diagnose_operator_pod(case, _preferred_operator_pod(case, installation))
-        if installation.pods
-        else _diagnose_podless_operator(case, installation)
-    )
+    clauses, remedies = _diagnose_operator_state(case, installation)
     place, ref = case.ref.namespace, installation.ref
     if operator is KUBE_CONTROLLER_MANAGER:
         return _Diagnosis(clauses, remedies)
@@ -192,69 +170,31 @@ def _diagnose_installed_operator(
     return _Diagnosis([*clauses, (scope,)], remedies)
 
 
-def _diagnose_operator_pod(case: Case, pod: Pod) -> _Diagnosis:
-    ref = Ref.parse(pod.subject)
-    ends = [end for each in failing_containers(case, pod) if (end := each.failure or each.before)]
-    if is_pod_running(case, pod):
-        return _build_diagnosis(ref, "runs", "read the log of ", kubectl_logs_command(ref))
-    if any(end.reason == kubelet.OOM_KILLED for end in ends):
-        return _build_diagnosis(
-            ref, "runs out of memory (OOMKilled)", "raise the memory limit of ", kubectl_logs_command(ref)
-        )
-    if ends:
-        return _build_diagnosis(ref, "crashes", "read the log of ", kubectl_logs_command(ref))
-    found = _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on_object("describe", ref))
-    why = next((each.waits for each in failing_containers(case, pod) if each.waits), "")
-    if (placement := case.for_other_job(ref).placement) is not None and placement.cause is not None:
-        why = f"it is not scheduled: {Audience.for_tenant(ref.namespace).render(placement.cause.clauses[0])}"
-    return found._replace(clauses=[(*found.clauses[0], Private(ref, f": {why}", ""))]) if why else found
-
-
-def _diagnose_podless_operator(case: Case, installation: _Installation) -> _Diagnosis:
+def _diagnose_operator_state(case: Case, installation: Installation) -> _Diagnosis:
+    if installation.pods:
+        return _diagnose_operator_pod(case, _preferred_operator_pod(case, installation))
+    if outage := outage_of_installation(case, installation):
+        return _diagnosis_from(outage)
     ref = installation.ref
-    if installation.is_scaled_to_zero:
-        return _build_diagnosis(
-            ref, "is scaled to zero", "scale up ", kubectl_on_object("scale", ref, "--replicas=1")
-        )
-    if _were_all_pods_read(case):
+    if were_all_pods_read(case):
         return _build_diagnosis(ref, "has no Pod", "find out what stops ", kubectl_on_object("describe", ref))
     logs = kubectl("logs", f"deployment/{ref.name}", "--all-containers", namespace=ref.namespace)
     return _build_diagnosis(ref, "exists, but its Pods were not read", "read the log of ", logs)
 
 
+def _diagnose_operator_pod(case: Case, pod: Pod) -> _Diagnosis:
+    ref = Ref.parse(pod.subject)
+    if is_pod_running(case, pod):
+        return _build_diagnosis(ref, "runs", "read the log of ", kubectl_logs_command(ref))
+    if obstacle := diagnose_obstacle(case, ref):
+        return _diagnosis_from(outage_from(obstacle, "does not run"))
+    return _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on_object("describe", ref))
+
+
+def _diagnosis_from(outage: Outage) -> _Diagnosis:
+    return _Diagnosis([(outage.ref, _BY_NAME, *outage.state)], [outage.remedy])
+
+
 def _build_diagnosis(ref: Ref, state: str, step: str, command: str) -> _Diagnosis:
     remedy = Remedy(kind=Fix.CHECK_CONTROLLER, phrase=(step, ref), commands=(command,))
     return _Diagnosis([(ref, _BY_NAME, state)], [remedy])
-
-
-def _were_all_pods_read(case: Case) -> bool:
-    return _were_all_namespaces_read(case.state) and is_pod_list_trustworthy(case.cluster, case.state)
-
-
-@once_per_state
-def _were_all_namespaces_read(state: State) -> bool:
-    """Return True if the Pods of all namespaces were read. An audit log has only those that changed."""
-    is_audited = state.observed is None or "audit" in state.observed.source.split()
-    return not (is_audited or lacks_other_namespaces(state) or has_unreadable(state, POD.name))
-
-
-@once_per_state
-def _operator_installations(state: State) -> list[_Installation]:
-    pods = {key: pod for key, pod in state.pods.items() if looks_like_operator(pod.name) and not pod.terminal}
-    deployments = state.read_objects.get(DeploymentReader.declared.name, {})
-    found = []
-    for key in sorted(deployments, reverse=True):  # `a-b` takes its Pods before `a` can
-        if looks_like_operator((ref := Ref.parse(f"Deployment/{key}")).name):
-            start = f"{ref.namespace}/{f'{ref.name}-'[:58]}"  # a generated name retains 58 characters
-            own = (pods.pop(each) for each in sorted(pods) if each.startswith(start))
-            found.append(_deployment_installation(ref, deployments[key].manifest, own))
-    return [
-        *reversed(found),
-        *(_Installation(Ref.parse(pods[key].subject), [pods[key]]) for key in sorted(pods)),
-    ]
-
-
-def _deployment_installation(ref: Ref, manifest: Mapping[str, Any], pods: Iterable[Pod]) -> _Installation:
-    watched, spec = manifest.get(WATCHED), manifest.get("spec")
-    names = list(map(str, watched)) if isinstance(watched, list) else None
-    return _Installation(ref, list(pods), names, isinstance(spec, dict) and spec.get("replicas") == 0)

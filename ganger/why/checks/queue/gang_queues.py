@@ -12,9 +12,8 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref, join_first_few, join_phrases
+from ganger.domain.findings.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
 from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.ages import for_duration_suffix
@@ -47,8 +46,8 @@ class GangQueueCheck(Check):
     """The base class of the checks of Volcano's and KAI's Queues.
 
     - `queue.overLimit`: The gang would exceed a limit of its Volcano or KAI Queue, or of a parent Queue.
-      Under Volcano, delete any `Inqueue` PodGroup that has no Pods and no owner, since it counts against the
-      limit for ever. See docs/reference/quota.md#volcano-and-kai.
+      Under Volcano, an `Inqueue` PodGroup counts against the limit even if it never gets
+      Pods. See docs/reference/quota.md#volcano-and-kai.
     - `queue.unusable`: The Volcano or KAI Queue is not open, has child Queues, or has another
       `kai.scheduler/node-pool` than the PodGroup. Or the Queue or its parent does not exist.
       Before 0.13, KAI also skips a Queue that names no parent.
@@ -163,7 +162,7 @@ class GangQueueCheck(Check):
             over.queue for over in named if over.queue != gang.queue and over.rule not in _OF_CLUSTER
         )
         clauses: list[Phrase] = [(queue_ref(name), f" is above its queue {gang.queue}") for name in ancestors]
-        remedies = list(self._delete_abandoned_remedies(gang, overruns))
+        remedies: list[Remedy] = []
         for over in overruns:
             remedies += self.lift_limit_remedies(case, tree, gang, over)
         finding = Finding(
@@ -196,30 +195,6 @@ class GangQueueCheck(Check):
             rule=self.describe_rule(tree, over),
             holders=_find_holders(case, gang, over),
         )
-
-    def _delete_abandoned_remedies(
-        self, gang: QueuedGang, overruns: Sequence[QuotaOverrun]
-    ) -> Iterator[Remedy]:
-        """Yield the remedy to delete just enough PodGroups without Pods, which never end by themselves."""
-        refs: dict[Ref, None] = {}
-        for over in overruns:
-            lacking = over.used + over.asked - over.limit
-            for other, amount in _other_gangs(gang, over):
-                if other.is_abandoned and lacking > 0:
-                    refs[Ref.parse(other.job)] = None
-                    lacking -= amount
-            if lacking > 0:
-                return
-        if refs:
-            yield Remedy(
-                kind=Fix.DELETE_OBJECT,
-                phrase=("delete ", *join_first_few((each,) for each in refs), ", if no job will use it"),
-                subjects=tuple(each.subject for each in refs),
-                commands=tuple(
-                    kubectl_delete(each, group=self.reader.group_kind.kind.group) for each in refs
-                ),
-                stops_no_work=True,
-            )
 
     @abstractmethod
     def describe_rule(self, tree: GangQueues, over: QuotaOverrun) -> Phrase:

@@ -16,6 +16,7 @@ from ganger.domain.workloads.gang_systems.missing_quota import (
 )
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.retries import was_rejected_by_check
 from ganger.why.case.kueue.stored import stored_workload_manifest
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingUnit
@@ -49,6 +50,7 @@ class QueueMessageCheck(Check):
         if (
             unit is None
             or unit.is_scheduled_by_ganger
+            or was_rejected_by_check(case)
             or is_blocked_by_gang_queue(case)
             or passes_gang_queue_after_change(case)
         ):

@@ -26,6 +26,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
+from ganger.why.checks.common.in_the_way import diagnose_obstacle
 from ganger.why.checks.common.node_health import is_pod_running_well, read_pod_log_remedy
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import check_program_runs_remedy, scheduler_component
@@ -106,6 +107,7 @@ class AbsentSchedulerCheck(Check):
             summary=(summary,),
             clauses=tuple((clause,) for clause in clauses),
             remedies=() if status is Effect.UNKNOWN else remedies,
+            repeats=(Code.QUEUE_CONTROLLER_DOWN,),
         )
 
 
@@ -195,10 +197,12 @@ def _installation_evidence(case: Case, name: str) -> Iterator[Phrase]:
     if case.state.observed is None:
         return
     if (pod := _find_scheduler_pod(case, name)) is not None:
-        yield (
-            Ref.parse(pod.subject),
-            " runs" if is_pod_running_well(case, pod) else " exists, but does not run",
-        )
+        ref = Ref.parse(pod.subject)
+        if is_pod_running_well(case, pod):
+            yield (ref, " runs")
+        else:
+            obstacle = diagnose_obstacle(case, ref)
+            yield (ref, " exists, but does not run", obstacle.reason if obstacle else "")
     if (
         last := _last_event_time_by_reporter(case.state).get(name)
     ) is not None and case.now - last < _RESPONSE_TIMEOUT_US:

@@ -27,6 +27,11 @@ from ganger.why.case.kueue.queued_workload import QueuedWorkload
 _MOST_ALTERNATIVES: Final = 2
 
 
+def activation_remedy(workload: Ref) -> Remedy:
+    phrase = ("set spec.active of ", workload, " to true")
+    return set_fields_remedy(Fix.ACTIVATE, phrase, KUEUE_WORKLOAD, workload.key, (("spec", "active"), True))
+
+
 def set_fields_remedy(
     kind: RemedyKind, phrase: Phrase, of: ReadKind, key: str, *fields: tuple[FieldPath, object]
 ) -> Remedy:

@@ -20,7 +20,6 @@ from ganger.domain.workloads.read_kinds.kueue import (
     CLUSTER_QUEUE,
     KUEUE_GROUP,
     KUEUE_KINDS,
-    KUEUE_WORKLOAD,
     RESOURCE_FLAVOR,
     WORKLOAD_PRIORITY_CLASS,
 )
@@ -28,9 +27,11 @@ from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, MAX_PO
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.case.kueue.retries import was_rejected_by_check
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.remedies import (
+    activation_remedy,
     priority_class_remedy,
     set_fields_remedy,
     switch_queue_remedies,
@@ -54,7 +55,8 @@ class WorkloadPreconditionsCheck(Check):
       is marked as tested.
     - `queue.notJudged`: ganger cannot tell: an object was not read, cohorts form a cycle, or a setting is not
       modelled. See docs/reference/quota.md#what-is-not-modelled.
-    - `queue.deactivated`: The Workload waits until `spec.active` is true again.
+    - `queue.deactivated`: The Workload waits until `spec.active` is true again. If an AdmissionCheck has
+      rejected it, remove the cause that the check names first.
     """
 
     codes = (
@@ -74,8 +76,13 @@ class WorkloadPreconditionsCheck(Check):
         for stop in queued.admission.stops:
             if stop.cannot_tell:
                 yield _cannot_tell_finding(queued, stop)
-            elif stop.cause != "finished":
+            elif stop.cause != "finished" and not _is_rejection(case, stop):
                 yield _failed_precondition_finding(queued, stop)
+
+
+def _is_rejection(case: Case, stop: QueueStop) -> bool:
+    """Whether `stop` is a rejection by an AdmissionCheck, or its result. That has a check of its own."""
+    return stop.cause in ("deactivated", "checkRefused") and was_rejected_by_check(case)
 
 
 def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
@@ -94,11 +101,7 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
     ref, own = Ref.parse(f"{stop.kind}/{stop.name}"), queued.workload
     match stop.cause:
         case "deactivated":
-            workload = Ref("Workload", own.namespace, own.name)
-            phrase = ("set spec.active of ", workload, " to true")
-            remedy = set_fields_remedy(
-                Fix.ACTIVATE, phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True)
-            )
+            remedy = activation_remedy(Ref("Workload", own.namespace, own.name))
             clause: Phrase = (Kueue().reactivation_advice(own.name, "Deactivated"),)
             return kueue_finding(queued, Code.QUEUE_DEACTIVATED, [clause], [remedy])
         case "keptOut":
@@ -106,11 +109,10 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
         case "backoff":
             return kueue_finding(queued, "queue.backoff", list(_backoff_clauses(queued)), status=Effect.WAITS)
         case "checkRefused":
-            if stop.value == "Retry" and queued.case.forked_at is not None:  # so no change counts as tested
+            if queued.case.forked_at is not None:  # so no change counts as tested
                 return _cannot_tell_finding(queued, replace(stop, cause="notModelled"))
-            status = Effect.WAITS if stop.value == "Retry" else None
             found = kueue_finding(
-                queued, Code.QUEUE_ADMISSION_CHECK, [(ref, f" says {stop.value}")], status=status
+                queued, Code.QUEUE_ADMISSION_CHECK, [(ref, f" says {stop.value}")], status=Effect.WAITS
             )
             said = queued.admission_check_message(stop.name)
             return found if said is None else replace(found, said=said, agrees=None)

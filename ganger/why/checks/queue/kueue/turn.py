@@ -11,6 +11,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.dead_workloads import dead_workloads
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.case.kueue.retries import was_rejected_by_check
 from ganger.why.checks.awaited.stalled_jobs import deletion_of_all, describe_dead_workload
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
@@ -117,7 +118,7 @@ class HasQuotaNotAdmittedCheck(Check):
     codes = (Code.QUEUE_ADMISSION_CHECK, Code.QUEUE_PREEMPTS, Code.QUEUE_HAS_QUOTA)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (queued := queued_workload(case)) is None:
+        if (queued := queued_workload(case)) is None or was_rejected_by_check(case):
             return
         if queued.has_reservation:
             pending = {name: state for name, state in queued.workload.checks.items() if state != "Ready"}

@@ -1,0 +1,73 @@
+"""Says why another Pod or Deployment, which a job depends on, does not run. It gets the ordinary checks."""
+
+import shlex
+from typing import NamedTuple
+
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref
+from ganger.domain.findings.remedy_kinds import RemedyKind
+from ganger.why.case.case import Case
+
+
+class Obstacle(NamedTuple):
+    """An object in a job's way, with its own main cause. Only who may see the object learns that cause."""
+
+    ref: Ref
+    cause: Finding
+
+    @property
+    def lasts(self) -> bool:
+        return self.cause.status is Effect.BLOCKS
+
+    @property
+    def reason(self) -> Private:
+        """The cause as the end of a clause about the object: `: it crashed at the start; container …`."""
+        facts = [each for each in (self.cause.summary, self.cause.first_fact) if each]
+        return self._private(": ", "; ".join(dict.fromkeys(map(self._render, facts))))
+
+    def remedy(self, kind: RemedyKind) -> Remedy:
+        """Return the first cure of the cause, if it has one, and the command for the whole answer."""
+        commands = (ganger_why_command(self.ref),)
+        if not self.cause.remedies:
+            return Remedy(kind=kind, phrase=("find out what stops ", self.ref), commands=commands)
+        cure = self.cause.remedies[0]
+        if not cure.edits:  # the command of an edit is shown only with the result of its test
+            commands = (*cure.commands, *commands)
+        phrase = ("get ", self.ref, " to run", self._private(": ", self._render(cure.phrase)))
+        return Remedy(kind=kind, phrase=phrase, commands=commands)
+
+    def _render(self, phrase: Phrase) -> str:
+        return Audience.for_tenant(self.ref.namespace).render(phrase)
+
+    def _private(self, gap: str, text: str) -> Private:
+        return Private(self.ref, gap + text, "")
+
+
+def diagnose_obstacle(case: Case, ref: Ref) -> Obstacle | None:
+    """Return the main cause of an existing object; None if nothing blocks it.
+
+    It is examined once for each State. An object can be in its own way, as a controller that waits in its own
+    queue is. So it counts as unblocked while its checks run.
+    """
+    known = case.cached_for_all_jobs(_new_obstacle_cache)
+    if ref not in known:
+        known[ref] = None
+        known[ref] = _run_checks(case.for_other_job(ref).with_foreign_pods_queued())
+    return known[ref]
+
+
+def ganger_why_command(ref: Ref) -> str:
+    return shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace))
+
+
+def _new_obstacle_cache(_: Case) -> dict[Ref, Obstacle | None]:
+    return {}
+
+
+def _run_checks(case: Case) -> Obstacle | None:
+    from ganger.why.checks.reported_cause import with_reported_cause
+    from ganger.why.checks.runner import findings_of
+
+    findings = with_reported_cause(case, findings_of(case))
+    cause = next((each for each in findings if each.is_blocking), None)
+    return None if cause is None else Obstacle(case.ref, cause)
