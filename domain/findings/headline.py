@@ -7,6 +7,9 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import BEHIND_CODES
 from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.shortage import NodeShortage
+from ganger.domain.findings.shortage_words import main_obstacle
 
 _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 
@@ -26,6 +29,13 @@ def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
         related,
         key=lambda each: (_RANKS[each.status], bool(each.results_from), lasts and each.code in BEHIND_CODES),
     )
+
+
+def main_detail_of(cause: Finding) -> Phrase:
+    """Return the one fact that the summary lacks most. A lack of capacity often needs none."""
+    if cause.summary not in cause.facts:
+        return cause.first_fact
+    return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
 
 
 def _is_cause_of(other: Finding, finding: Finding) -> bool:

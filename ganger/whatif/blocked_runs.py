@@ -108,7 +108,7 @@ def _blocked_runs_of_past_jobs(
 
 
 def _render_run(run: "BlockedRun") -> BlockedNextRun:
-    from ganger.why.answer.concluding import main_detail_of
+    from ganger.domain.findings.headline import main_detail_of
 
     phrases = filter(None, (run.cause.summary, main_detail_of(run.cause)))
     because = "; ".join(map(Audience(run.job.namespace).render, phrases))

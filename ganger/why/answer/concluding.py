@@ -9,9 +9,7 @@ from ganger.advising.not_judged import QUOTA
 from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import Phrase, join_phrases
-from ganger.domain.findings.shortage import NodeShortage
-from ganger.domain.findings.shortage_words import main_obstacle
+from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary, summarize_wait
@@ -83,13 +81,6 @@ def shown_findings_and_prospect(
         return with_reported, None
     prospect = prospect_of(case, findings)
     return lasting_cause_first(case, with_reported, prospect), prospect
-
-
-def main_detail_of(cause: Finding) -> Phrase:
-    """Return the one fact that the summary lacks most. A lack of capacity often needs none."""
-    if cause.summary not in cause.facts:
-        return cause.first_fact
-    return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
 
 
 def analysis_without_pods(case: Case) -> Analysis:

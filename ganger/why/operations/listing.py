@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.changes import Action, Change, Operation
+from ganger.domain.findings.headline import main_detail_of
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
@@ -26,7 +27,6 @@ from ganger.store.skipped_damage import (
     skipped_events,
     skipping_damage,
 )
-from ganger.why.answer.concluding import main_detail_of
 from ganger.why.answer.shown_changes import render_changes, render_operation
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.blame.operations import operations_since

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from ganger.domain.findings.changes import Action, Blame, Change, Operation
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
+from ganger.domain.findings.headline import main_detail_of
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import LATEST, SECOND
@@ -24,7 +25,7 @@ from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.why.answer.concluding import main_detail_of, shown_findings_and_prospect
+from ganger.why.answer.concluding import shown_findings_and_prospect
 from ganger.why.blame.refusers import refusers_of
 from ganger.why.blame.search import CUT_SHORT, blame_of
 from ganger.why.blame.untested import unrecorded_kinds

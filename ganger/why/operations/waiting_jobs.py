@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 
 from ganger.domain.findings.changes import Blame
-from ganger.why.answer.concluding import main_detail_of
+from ganger.domain.findings.headline import main_detail_of
 from ganger.why.blame.jobs_ahead import Place, place_among_equals
 from ganger.why.blame.search import CUT_SHORT
 from ganger.why.blame.waiting_job import blame_for_wait

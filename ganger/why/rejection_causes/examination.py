@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.domain.findings.headline import main_detail_of
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -24,7 +25,7 @@ from ganger.history.lookup.jobs import top_owner_of
 from ganger.history.rejection_items import RejectionCause
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.why.answer.concluding import main_detail_of, shown_findings_and_prospect
+from ganger.why.answer.concluding import shown_findings_and_prospect
 from ganger.why.answer.outlook import with_figures_of_headlines
 from ganger.why.bounded_store import BoundedStore
 from ganger.why.case.case import Case

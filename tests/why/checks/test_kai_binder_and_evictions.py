@@ -69,9 +69,9 @@ def test_bind_request_of_an_earlier_pod_is_ignored():
 def test_failed_gpu_reservation_pod_is_named_except_to_tenants():
     with case_of(saved("binder-reservation"), TRAIN) as case:
         sentence = findings_of(case)[0].sentence
-    assert "gpu-reservation-34b99a0abed5e25e, which did not start (ImagePullBackOff" in Audience().render(
-        sentence
-    )
+    text = Audience().render(sentence)
+    assert "gpu-reservation-34b99a0abed5e25e, which did not start: it cannot get an image" in text
+    assert "resource-reservation cannot be pulled" in text
     assert (
         Audience.for_tenant("default")
         .render(sentence)

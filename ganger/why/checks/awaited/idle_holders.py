@@ -35,7 +35,7 @@ def why_job_wants_no_pods(case: Case) -> str:
 
 
 def empty_volcano_groups(case: Case) -> list[Group]:
-    """Return the job's PodGroups of Volcano that are admitted, are not new, and have no Pods of any job."""
+    """Return the job's PodGroups of Volcano that are admitted, and have no Pods of any job."""
     return [group for group in case.job.groups if _is_empty_volcano_group(case, group)]
 
 
@@ -44,7 +44,7 @@ def _is_empty_volcano_group(case: Case, group: Group) -> bool:
     if manifest is None or manifest["metadata"]["uid"] != group.uid:
         return False
     is_admitted = manifest.get("status", {}).get("phase") in ("Inqueue", "Running")
-    return is_admitted and not _has_members(case, group) and case.now - group.created_us >= CLEANUP_US
+    return is_admitted and not _has_members(case, group)
 
 
 def _has_members(case: Case, group: Group) -> bool:

@@ -33,6 +33,7 @@ from ganger.why.checks.awaited.idle_holders import (
     empty_volcano_groups,
     is_abandoned,
     is_named_in_template,
+    is_new_gang_without_pods,
     why_job_wants_no_pods,
 )
 from ganger.why.checks.common.in_the_way import ganger_why_command
@@ -162,8 +163,7 @@ def _diagnose_idle_holder(case: Case) -> StalledJob | None:
     """Return a StalledJob if the job keeps quota, but has no Pods and wants none. The job is spared."""
     groups = empty_volcano_groups(case)
     if groups and all(is_abandoned(case, group) for group in groups):
-        clause = (*_list_names(groups), " has no owner and no Pods")
-        return StalledJob(case.ref, clause, _delete_groups_remedy(groups), condition=_IF_UNUSED)
+        return _describe_abandoned_groups(case, groups)
     if not (reason := why_job_wants_no_pods(case)):
         return None
     is_idle = (case.ref, f" {reason}, but ")
@@ -176,6 +176,16 @@ def _diagnose_idle_holder(case: Case) -> StalledJob | None:
         stalled = _diagnose_leftover_workload(case, workload, (*is_idle, workload, " keeps its quota"))
         return stalled._replace(deletion=None) if _has_prebuilt_workload(case.job) else stalled
     return None
+
+
+def _describe_abandoned_groups(case: Case, groups: Sequence[Group]) -> StalledJob:
+    """Return the StalledJob for PodGroups without an owner. No command deletes one that may yet get Pods."""
+    clause: Phrase = (*_list_names(groups), " has no owner and no Pods")
+    deletion = _delete_groups_remedy(groups)
+    if is_new_gang_without_pods(case):
+        clause = (*clause, ", but is less than a minute old")
+        deletion = structs.replace(deletion, edits=(), commands=())
+    return StalledJob(case.ref, clause, deletion, condition=_IF_UNUSED)
 
 
 def _diagnose_leftover_workload(case: Case, workload: Ref, clause: Phrase) -> StalledJob:

@@ -4,6 +4,7 @@ import shlex
 from typing import NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.headline import main_detail_of
 from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref
 from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.why.case.case import Case
@@ -22,8 +23,8 @@ class Obstacle(NamedTuple):
     @property
     def reason(self) -> Private:
         """The cause as the end of a clause about the object: `: it crashed at the start; container …`."""
-        facts = [each for each in (self.cause.summary, self.cause.first_fact) if each]
-        return self._private(": ", "; ".join(dict.fromkeys(map(self._render, facts))))
+        facts = filter(None, (self.cause.summary, main_detail_of(self.cause)))
+        return self._private(": ", "; ".join(map(self._render, facts)))
 
     def remedy(self, kind: RemedyKind) -> Remedy:
         """Return the first cure of the cause, if it has one, and the command for the whole answer."""
