@@ -8,7 +8,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Audience
 from ganger.why.question import why_job
-from support.objects.job_objects import new_job, owned
+from support.objects.job_objects import NODE, new_job, owned
 from support.objects.queued_jobs import FIT, full_kai_queue, full_kueue_queue, full_volcano_queue
 from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
@@ -149,6 +149,23 @@ def test_a_pod_without_its_podgroup_needs_kais_programs(name):
     objects = [each for each in full_kai_queue() if each["metadata"]["name"] != "pg-fit"]
     del next(each for each in objects if each["metadata"]["name"] == "fit-0")["metadata"]["annotations"]
     assert answer([*objects, *installed(name, crashes)], FIT).findings[0].code == DOWN
+
+
+def test_a_scheduler_that_is_down_is_one_cause_with_one_remedy():
+    objects = [each for each in full_kai_queue() if "holder" not in each["metadata"]["name"]]
+    told = answer([*objects, *installed("kai-scheduler-default", lacks_image)], FIT, forks=20)
+    assert [each.code for each in told.findings if each.is_blocking] == [DOWN]
+    assert len(told.would_help) == 1
+
+
+def test_any_other_scheduler_gets_the_ordinary_checks():
+    job, pod = (each for each in full_kai_queue() if each["metadata"]["name"] in ("fit", "fit-0"))
+    pod["spec"]["schedulerName"] = "yunikorn"
+    del pod["metadata"]["annotations"]
+    told = answer([NODE, job, pod, *installed("yunikorn-scheduler", crashes)], FIT, forks=20)
+    assert told.findings[0].code == "scheduling.noScheduler"
+    assert "OOMKilled" in told.findings[0].text
+    assert "raise the memory limit" in told.would_help[0].change
 
 
 def test_a_controller_that_waits_for_itself_is_examined_once():

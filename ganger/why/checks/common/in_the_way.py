@@ -28,7 +28,7 @@ class Obstacle(NamedTuple):
 
     def remedy(self, kind: RemedyKind) -> Remedy:
         """Return the first cure of the cause, if it has one, and the command for the whole answer."""
-        commands = (ganger_why_command(self.ref),)
+        commands: tuple[str, ...] = (ganger_why_command(self.ref),)
         if not self.cause.remedies:
             return Remedy(kind=kind, phrase=("find out what stops ", self.ref), commands=commands)
         cure = self.cause.remedies[0]

@@ -51,6 +51,14 @@ class QueueControllerDownCheck(Check):
                 )
 
 
+def is_stopped_by_outage(case: Case, scheduler: str) -> bool:
+    """Whether a program of Volcano or KAI is down, which explains why their `scheduler` does not answer."""
+    if scheduler not in (_VOLCANO_SCHEDULER, KAI_SCHEDULER):
+        return False
+    programs = (program for program, _ in case.cached_for_all_jobs(_find_outages) if program is not KUEUE)
+    return any(_IS_NEEDED[program](case) for program in programs)
+
+
 def _find_outages(case: Case) -> list[tuple[ClusterComponent, Outage]]:
     if case.state.observed is None:
         return []

@@ -30,6 +30,7 @@ from ganger.why.checks.common.in_the_way import diagnose_obstacle
 from ganger.why.checks.common.node_health import is_pod_running_well, read_pod_log_remedy
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import check_program_runs_remedy, scheduler_component
+from ganger.why.checks.queue.controller_down import is_stopped_by_outage
 from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
 from ganger.why.checks.scheduling.unplaced_pods import UnplacedPods, change_pod_spec_remedy, unplaced_pods
 
@@ -58,7 +59,7 @@ class AbsentSchedulerCheck(Check):
                 reported.update(pod.spec.scheduler for pod in mixed.odd)
                 yield _mixed_schedulers_finding(case, mixed, unplaced.status)
             for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - reported):
-                if not _is_scheduler_active(case, name, unplaced):
+                if not (_is_scheduler_active(case, name, unplaced) or is_stopped_by_outage(case, name)):
                     reported.add(name)
                     found = self._no_scheduler_finding(case, name, unplaced)
                     if not (signs := list(_installation_evidence(case, name))):
@@ -107,7 +108,6 @@ class AbsentSchedulerCheck(Check):
             summary=(summary,),
             clauses=tuple((clause,) for clause in clauses),
             remedies=() if status is Effect.UNKNOWN else remedies,
-            repeats=(Code.QUEUE_CONTROLLER_DOWN,),
         )
 
 
@@ -219,11 +219,14 @@ def _unresponsive_scheduler_finding(
     """Reword `finding` for a scheduler that seems to be installed, but has not handled the job's Pods."""
     pod, yet = _find_scheduler_pod(case, name), " yet" if finding.status is Effect.WAITS else ""
     check = replace(check_program_runs_remedy(case, scheduler_component(name)), kind=Fix.START_SCHEDULER)
+    if pod is not None:
+        obstacle = diagnose_obstacle(case, Ref.parse(pod.subject))
+        check = obstacle.remedy(Fix.START_SCHEDULER) if obstacle else read_pod_log_remedy(pod)
     return replace(
         finding,
         summary=(f"its scheduler {name} has not answered{yet}",),
         clauses=(finding.clauses[0], *signs),
-        remedies=(check if pod is None else read_pod_log_remedy(pod),),
+        remedies=(check,),
     )
 
 
