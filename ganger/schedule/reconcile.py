@@ -2,8 +2,8 @@
 
 The State is ahead of the API server: it has assumed Pods on nodes before they are bound. So when the watch
 shows such a Pod on a node, that completes its binding, or fails it if the node is another. The watch also
-returns the statuses that ganger has written. These echoes are dropped, because the log already has the same
-information, or newer information.
+returns the statuses and Events that ganger has written. These echoes are dropped, because the log already
+has the same information, or newer information.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.log import events as ev
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
@@ -67,7 +68,7 @@ class BatchReconciler:
                     continue
                 case ev.PodNominated() if self._is_our_pod(fact.pod):
                     continue
-                case ev.VerdictObserved() if self._is_own_condition_echo(fact):
+                case ev.VerdictObserved() if self._is_echo(fact):
                     continue
             yield fact
 
@@ -102,21 +103,25 @@ class BatchReconciler:
         pod = self._state.pods.get(key)
         return pod is not None and pod.spec.scheduler in self._scheduler_names
 
-    def _is_own_condition_echo(self, verdict: ev.VerdictObserved) -> bool:
-        """Whether `verdict` only repeats a condition that ganger writes itself.
+    def _is_echo(self, verdict: ev.VerdictObserved) -> bool:
+        """Whether `verdict` only repeats a condition or an Event that ganger writes itself.
 
-        Other controllers set DisruptionTarget too, so it is an echo only if the State has the same status and
-        reason. Admission by a queue, such as Kueue, is never an echo.
+        A Kubernetes Event names its writer, and so does the message of a preemption. Other conditions count
+        as those of the object's scheduler. But controllers set DisruptionTarget too, so it is an echo only if
+        the State has the same status and reason. Admission by a queue, such as Kueue, is never an echo.
         """
         state, (kind, _, key) = self._state, verdict.subject.partition("/")
+        is_by_ganger = verdict.scheduler in self._scheduler_names
         if verdict.condition == DISRUPTION_TARGET:
+            if verdict.reason == PREEMPTED and not is_by_ganger:
+                return False
             found = state.pods.get(key) if kind == POD.name else state.group_of(verdict.subject)
             known = None if found is None or found.uid != verdict.uid else found.disruption
             return known is not None and (known.status, known.reason) == (verdict.status, verdict.reason)
         if verdict.condition == ADMITTED:
             return False
         if kind == POD.name:
-            return self._is_our_pod(key)
+            return is_by_ganger
         return any(map(self._is_our_group, state.leaf_group_keys(kind, key)))
 
     def _is_our_group(self, key: str) -> bool:

@@ -2,6 +2,8 @@
 
 import pytest
 
+from ganger.domain.kube.messages import PREEMPTED, victim_disruption_text
+from ganger.domain.log.events import PodEvicted, VerdictObserved
 from ganger.record.handover import SchedulerRole, role_change_events
 from ganger.record.writer import RecordWriter
 from ganger.schedule.reconcile import BatchReconciler
@@ -76,3 +78,39 @@ def test_condition_and_nomination_are_logged_only_for_other_schedulers_pods(sqli
     nominated = REFUSED | {"nominatedNodeName": "n1"}
     observations = observed_pod(scheduler=scheduler), observed_pod(scheduler=scheduler, status=nominated)
     assert Record(sqlite_store).told(*observations) == told
+
+
+def preempted_event(by):
+    about = {"apiVersion": "v1", "kind": "Pod", "namespace": "default", "name": "a", "uid": "u1"}
+    return seen(
+        {
+            "apiVersion": "v1",
+            "kind": "Event",
+            "metadata": {"name": "a.1", "namespace": "default", "uid": "e1"},
+            "involvedObject": about,
+            "reason": "Preempted",
+            "message": "Preempted by pod u9 on node n1",
+            "reportingComponent": by,
+            "eventTime": "2026-12-17T07:00:00.000000Z",
+        }
+    )
+
+
+def preempted_pod(by):
+    message = victim_disruption_text(by, "pod")
+    condition = {"type": "DisruptionTarget", "status": "True", "reason": PREEMPTED, "message": message}
+    return observed_pod("n1", status={"conditions": [condition]})
+
+
+@pytest.mark.parametrize("report", [preempted_event, preempted_pod])
+@pytest.mark.parametrize(("by", "authors"), [("ganger", []), ("default-scheduler", ["default-scheduler"])])
+def test_preemption_of_an_own_victim_is_an_echo_only_if_ganger_wrote_it(sqlite_store, report, by, authors):
+    record = Record(sqlite_store)
+    record.told(observed_pod("n1"))
+    message = victim_disruption_text("ganger", "pod")
+    evicted = PodEvicted(
+        at=0, grace=30, message=message, node="n1", pod="default/a", preemptor="Pod/default/b", uid="u1"
+    )
+    record.writer.write((), {}, [evicted])
+    logged = [each.payload for each in record.writer.write([report(by)], {})]
+    assert [each.scheduler for each in logged if isinstance(each, VerdictObserved)] == authors

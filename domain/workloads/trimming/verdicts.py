@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
+from ganger.domain.kube.messages import PREEMPTED, scheduler_in_disruption_text
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import DISRUPTION_TARGET, POD_SCHEDULED
@@ -54,6 +55,9 @@ def verdicts_of_group(conditions: Iterable[TrimmedCondition]) -> list[ReportedVe
 
 
 def verdict_from_condition(condition: TrimmedCondition, scheduler: str) -> ReportedVerdict:
+    """Convert a condition, which `scheduler` has written unless it names another as the preemptor."""
+    if (condition.type, condition.reason) == (DISRUPTION_TARGET, PREEMPTED):
+        scheduler = scheduler_in_disruption_text(condition.message) or scheduler
     return ReportedVerdict(
         condition.type,
         condition.status,
