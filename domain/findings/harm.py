@@ -1,9 +1,10 @@
 """The order of remedies, and which of them the default answer shows. No other module decides that.
 
-First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a mistake, wait, or
-change the one value that decides. The other remedies follow by their harm: bring back what exists, give up a
-part of the job's wishes, add quota or nodes, change the job. Untested advice comes after them, unless it
-cures the main cause. Last are the remedies that lift a policy, and those that stop Pods.
+First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a mistake, wait,
+release a gang that stays below its minimum, or change the one value that decides. The other remedies follow
+by their harm: bring back what exists, give up a part of the job's wishes, add quota or nodes, change the job.
+Untested advice comes after them, unless it cures the main cause. Last are the remedies that lift a policy,
+and those that stop Pods.
 """
 
 from collections.abc import Sequence
@@ -18,6 +19,8 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Fix, Harm
 
 _DELETING_KINDS: Final = (Fix.DELETE, Fix.DELETE_MEMBERS)
+_WAITING_KINDS: Final = (Fix.WAIT_FOR_JOBS, Fix.RELEASE_SHORT_GANGS)
+"""A gang is released only after the job has waited in vain."""
 _SHRINKING_KINDS: Final = (*FEWER_MEMBERS_KINDS, Fix.LOWER_REQUEST)
 
 
@@ -62,7 +65,7 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
             is_detail |= _stops_work_but_rivals_gain(each)
             is_detail |= finding.is_about_capacity and not gives_up and each.kind.includes(*shrinks)
             is_detail |= is_mistake and (harm is Harm.OTHER_NODES or each.kind is Fix.USE_OTHER_NODES)
-            is_detail |= can_wait and _stops_running_work(each) and each.kind != Fix.WAIT_FOR_JOBS
+            is_detail |= can_wait and _stops_running_work(each) and each.kind not in _WAITING_KINDS
             is_detail |= has_idle_nodes and each.kind.includes(Fix.ADD_NODES)
             remedy = replace(each, is_detail=is_detail)
             ranked.append((_remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0]), remedy))
@@ -121,6 +124,7 @@ def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[
         remedy.stops_no_work,
         harm is Harm.AS_MEANT and not stops,
         remedy.kind == Fix.WAIT_FOR_JOBS,
+        remedy.kind == Fix.RELEASE_SHORT_GANGS,
         remedy.is_exact_repair,
         True,
     )

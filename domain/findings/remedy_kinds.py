@@ -122,6 +122,7 @@ class Fix:
     RAISE_QUOTA: Final = RemedyKind("raiseQuota", Harm.MORE_QUOTA)
     READ_LOGS: Final = RemedyKind("readLogs", Harm.NOTHING)
     READ_WARNING: Final = RemedyKind("readWarning", Harm.NOTHING)
+    RELEASE_SHORT_GANGS: Final = RemedyKind("releaseShortGangs", Harm.LIFTS_POLICY)
     REMOVE_GATES: Final = RemedyKind("removeGates", Harm.NOTHING)
     REMOVE_TAINT: Final = RemedyKind("removeTaint", Harm.NOTHING)
     RENAME_RESOURCE: Final = RemedyKind("renameResource", Harm.AS_MEANT)

@@ -27,6 +27,7 @@ from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
 from ganger.why.counterfactuals.trials import TrialResult
 from ganger.why.counterfactuals.would_help import Finder, HelpfulChanges, find_helpful_changes, waiting_entity
 from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
+from ganger.why.remedies.release_short_gangs import try_releasing_short_gangs
 from ganger.why.trial.setbacks import relies_on_node_recovery
 from ganger.why.trial.trial import Trial, budget_interrupts_cel
 from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
@@ -74,6 +75,12 @@ class JobSearch:
         return try_preempt_others(
             self._trial, self._goal.kind, self._goal.key, self._budget, self._case.sibling_groups
         )
+
+    def release_short_gangs_remedy(self) -> Remedy | None:
+        """Return the remedy `releaseShortGangAfter` if ganger schedules the job, and it starts only so."""
+        if self._case.state.is_observe_only or self._outcome != "unschedulable":
+            return None
+        return try_releasing_short_gangs(self._case, self._trial, self._goal, self._budget)
 
     def find_changes(self, *only: Finder) -> HelpfulChanges:
         """Return the changes that would start the job now. `only` limits which searches run."""

@@ -330,6 +330,13 @@ class _RemedyTests:
         with self._skip_search_on_failure("--preempt-others"):
             if (flag := search.preempt_others_remedy()) is not None:
                 yield verify_against_other_stages(case, self._findings, flag)
+        with self._skip_search_on_failure("releaseShortGangAfter"):
+            if (setting := search.release_short_gangs_remedy()) is not None:
+                yield (
+                    setting
+                    if setting.then_waits
+                    else verify_against_other_stages(case, self._findings, setting)
+                )
         base, repairs = case, HelpfulChanges()
         if self._needs_repair and any(users_of_nodes(case)):
             repairs = search.find_repairs_on(base := case_after_other_jobs(case, self._findings))

@@ -1,0 +1,77 @@
+"""The remedy `releaseShortGangAfter`, for a job whose nodes are used by a gang below its minimum."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import by_count
+from ganger.domain.state.state import State
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.ending_jobs import pod_will_end
+from ganger.why.counterfactuals.goal import StartGoal, start_goal_for
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.would_help import waiting_entity
+from ganger.why.trial.trial import Trial
+
+_SUGGESTED_US: Final = 30 * 60 * SECOND
+
+
+def try_releasing_short_gangs(case: Case, trial: Trial, goal: Ref, budget: SearchBudget) -> Remedy | None:
+    """Return the remedy if the object starts only with that setting, now or after other jobs have ended.
+
+    Raises `BudgetExhausted`.
+    """
+    state = trial.state
+    entity = waiting_entity(state, goal.kind, goal.key)
+    if entity is None or (state.policy and state.policy.release_short_gang_after_us is not None):
+        return None
+    if not (short := _short_gangs(state) - {entity.name}):
+        return None
+    start = start_goal_for(state, goal.kind, goal.key, case.sibling_groups)
+    evicted = _victims_with_setting(trial, start, budget)
+    must_wait = evicted is None
+    if must_wait:
+        staying = {*short, entity.name}
+        others = (pod for pod in state.bound_pods() if state.entity_name(pod) not in staying)
+        trial = trial.fork().remove_pods([pod for pod in others if pod_will_end(case, pod)])
+        evicted = _victims_with_setting(trial, start, budget)
+    victims = [key for key in evicted or () if key in state.pods]
+    released = short.intersection(state.entity_name(state.pods[key]) for key in victims)
+    if not released or trial.fork().run(start, budget) is not None:
+        return None
+    phrase = _describe_setting(state, sorted(released))
+    return Remedy(kind=Fix.RELEASE_SHORT_GANGS, phrase=phrase, evicts=tuple(victims), then_waits=must_wait)
+
+
+def _victims_with_setting(trial: Trial, start: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
+    """Return the Pods that are evicted until the job starts; None if it does not start."""
+    budget.spend()
+    policy = replace(trial.state.policy or GpuPolicy(), release_short_gang_after_us=_SUGGESTED_US)
+    config = replace(trial.state.config, gpu=policy, retry="onChange")
+    return trial.fork().apply_events([config]).run(start, budget)
+
+
+def _describe_setting(state: State, released: Sequence[str]) -> Phrase:
+    setting = f"releaseShortGangAfter: {format_duration(_SUGGESTED_US)}"
+    if state.policy is None:
+        setting = f"policy: gpu and {setting}"
+    return (
+        f"set {setting} in the scheduler's configuration, which evicts ",
+        *join_first_few((Ref.parse(name),) for name in released),
+        by_count(len(released), " if it stays below its minimum", " if they stay below their minimum"),
+    )
+
+
+def _short_gangs(state: State) -> set[str]:
+    """Return the subjects of the gangs that have Pods on nodes, but fewer than their minimum."""
+    if state.policy is not None:
+        return {name for name, vacancies in state.gpu.vacancies.items() if vacancies.short_us is not None}
+    names = {state.forest.root_entity_name(key) for key, members in state.members.items() if members.bound}
+    roots = filter(None, map(state.group_of, names))
+    return {root.subject for root in roots if state.is_below_minimum(root)}
