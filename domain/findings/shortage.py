@@ -159,6 +159,7 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     `topology` has the constraints around the rows, the outermost first. The rows count only the nodes of the
     innermost domain. With `runs_in_turn`, the job has several Pods, which need not run at once.
     `nominated` are the waiting Pods for which a preemption has reserved the nodes of a row.
+    `daemon_pods` are the pending Pods of DaemonSets for which room is left there.
     """
 
     horizon: Horizon
@@ -167,6 +168,7 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     choice: Choice | None = None
     runs_in_turn: bool = False
     nominated: tuple[Ref, ...] = ()
+    daemon_pods: tuple[Ref, ...] = ()
     enclosing_group: Ref | None = None
     """The group that has the need, if only one of its Pods or groups was asked about."""
     groups: dict[GangPart, int] = {}

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, RefList, join_first_few
+from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, RefList, join_first_few
 from ganger.domain.findings.shortage import (
     Choice,
     GangPart,
@@ -381,7 +381,7 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
         yield (f"{share} {nodes} {by_count(row.in_use, *verbs)} in use{unusable}",)
     yield from _unusable_node_details(row)
     if row.reserved:
-        whom = (RefList(shortage.nominated), ", by nomination") if shortage.nominated else ("another job",)
+        whom = describe_nominated_pods(shortage.nominated, shortage.daemon_pods) or ("another job",)
         yield (describe_nodes(NodesWithTrait(row.reserved, "has", "capacity reserved for ")), *whom)
     if row.nearest:
         free, _ = format_amount_pair(row.resource, row.nearest_free, row.requests[row.resource])
@@ -460,3 +460,13 @@ def _join_names(names: Sequence[str]) -> str:
     if 1 < len(names) <= MAX_SHOWN:
         return f"{', '.join(names[:-1])} and {names[-1]}"
     return first_few(names)
+
+
+def describe_nominated_pods(preemptors: Sequence[Ref], daemon_pods: Sequence[Ref]) -> Phrase:
+    """Name the Pods for which capacity is reserved. The phrase is empty if there are none."""
+    by_nomination = (RefList(tuple(preemptors)), ", by nomination") if preemptors else ()
+    if not daemon_pods:
+        return by_nomination
+    verbs = by_count(len(daemon_pods), "is pending and belongs", "are pending and belong")
+    of_daemon_sets = (RefList(tuple(daemon_pods)), f", which {verbs} to a DaemonSet")
+    return (*by_nomination, ", and for ", *of_daemon_sets) if preemptors else of_daemon_sets

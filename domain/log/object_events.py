@@ -92,7 +92,8 @@ class PodAdded(Fact, frozen=True, kw_only=True):
     times: PodTimes | None = None
     """The Pod's own times, which the kept manifest lacks. Only the log of a real cluster has them."""
     wait: Wait | None = None
-    """Since when the Pod has waited. Only `ganger schedule` writes it, for its pending Pods."""
+    """Since when the Pod has waited. Only `ganger schedule` writes it, for its own pending Pods, and for
+    those of DaemonSets, for which it then leaves room."""
 
 
 class PodUpdated(Fact, frozen=True, kw_only=True):

@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.6.0"
-RULES = 8
+RULES = 9
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -28,6 +28,8 @@ RULES = 8
 7: the members of a PodGroup are tried by priority first, under both policies.
 8: on Kubernetes 1.38, a tree is an error if it has a basic group below a gang, the disruption mode `single`
    below `all`, or two Workloads.
+9: in a real cluster, room is left for the pending Pods of DaemonSets that another scheduler binds.
+   Only Pods whose events have a `wait` are concerned.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

@@ -1,4 +1,4 @@
-"""Determines since when each Pod that ganger is to place has waited.
+"""Determines since when each Pod has waited that ganger is to place, or to leave room for.
 
 The cluster reports when a Pod and a Workload of Kueue were created, but not when gates were removed: the
 condition PodScheduled stays False and keeps its time, and `managedFields` has no entry for a removal. So a
@@ -16,6 +16,7 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.adapter import ForeignGang
 from ganger.domain.workloads.gang_systems.kueue import Kueue
+from ganger.domain.workloads.jobs.owners import is_daemon_set
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Source,
     TrimmedMetadata,
@@ -51,7 +52,7 @@ class _AdmittedWorkload(NamedTuple):
 
 
 class ObservedWaits:
-    """Tracks since when each pending Pod of ganger's schedulers has waited for a node."""
+    """Tracks since when each pending Pod of ganger's schedulers, or of a DaemonSet, has waited for a node."""
 
     def __init__(self, journal: Journal, schedules: Callable[[], Sequence[str]]) -> None:
         self._schedules = schedules
@@ -67,7 +68,7 @@ class ObservedWaits:
         """Record a Pod, and return since when it has waited; None if unchanged or not waiting."""
         spec, before = pod.spec, self._pods.get(key)
         is_pending = not spec.node_name and pod.status.phase not in TERMINAL_PHASES
-        if not is_pending or (spec.scheduler_name or DEFAULT_SCHEDULER) not in self._schedules():
+        if not is_pending or not self._concerns_scheduler(pod):
             self.drop_pod(key)
             return None
         if spec.scheduling_gates:
@@ -82,6 +83,15 @@ class ObservedWaits:
             self._pods_with.remove(key, before.names)
         self._pods_with.add(key, names)
         return self._store_and_get_changed_wait(key, _PendingPod(names, pod_wait, before and before.told), at)
+
+    def _concerns_scheduler(self, pod: TrimmedPod) -> bool:
+        """Return whether ganger places the Pod, or leaves room for it (`state/pending_daemons.py`)."""
+        if not (schedules := self._schedules()):
+            return False
+        if (pod.spec.scheduler_name or DEFAULT_SCHEDULER) in schedules:
+            return True
+        owners = pod.metadata.owner_references or ()
+        return any(each.controller and is_daemon_set(each.api_version, each.kind) for each in owners)
 
     def drop_pod(self, key: str) -> None:
         if (before := self._pods.pop(key)) is not None:

@@ -17,7 +17,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose, apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_blocking
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
-from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
+from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, reserve_requests
 from ganger.domain.scheduling.reprieve import remove_victims_from_usage
 from ganger.domain.scheduling.victims import units_below_priority
 from ganger.domain.state.refused_entities import Demand
@@ -91,8 +91,7 @@ class CapacityBound:
                 remove_victims_from_usage(
                     state, usage, evictable_units(state, self._holder, priority, self._now), rules=False
                 )
-                for pod in blocking_nominated_pods(state, priority, ()):
-                    usage.reserve_all({usage.columns.row[str(pod.nominated)]: 1}, pod.spec.shape)
+                reserve_requests(usage, blocking_nominated_pods(state, priority, ()))
                 for each in reservations_blocking(state, self._holder, priority, self._now):
                     if not (self._backfills and each.purpose is ReservationPurpose.LONG_WAIT):
                         apply_reservations(usage, each.shares)

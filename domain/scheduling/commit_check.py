@@ -10,7 +10,9 @@ from msgspec import UNSET
 
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE
+from ganger.domain.state.pending_daemons import required_node_of
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import read_pod
 
 if TYPE_CHECKING:
     from ganger.domain.scheduling.decision import Decision
@@ -28,6 +30,8 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
     ):
         return False
     if decision.claims and _affects_volume_claims(event.payload, state):
+        return False
+    if state.schedules and _may_nominate_daemon_pod(decision, event.payload, state):
         return False
     match event.payload:
         case ev.PodAdded() as added:
@@ -88,6 +92,23 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
             return True
         case unknown:
             assert_never(unknown)
+
+
+def _may_nominate_daemon_pod(decision: "Decision", payload: ev.Payload, state: State) -> bool:
+    """Whether the event brings or changes a DaemonSet's pending Pod that requires a node of the decision."""
+    match payload:
+        case ev.PodAdded(node=None, wait=ev.Wait()):
+            spec = state.specs.read(read_pod(payload.object))
+        case ev.PodUpdated(node=None):
+            pod = state.pods.get(payload.key)
+            if pod is None:
+                return payload.wait is not None  # the Pod is newer than `state`, so its node is unknown
+            if payload.wait is None and pod.wait is None:
+                return False
+            spec = pod.spec
+        case _:
+            return False
+    return spec.scheduler not in state.schedules and required_node_of(spec.shape) in decision.nodes
 
 
 def _relies_on_pod(decision: "Decision", pod: str, group: str | None, node: str | None) -> bool:

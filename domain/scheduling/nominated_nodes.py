@@ -1,8 +1,10 @@
 """Nominated nodes: where preemption made room for a Pod, which takes its node in a later cycle.
 
-Until then, other Pods of the same or a lower priority cannot use those resources.
+Until then, other Pods of the same or a lower priority cannot use those resources. In a real cluster, the
+pending Pod of a DaemonSet counts as nominated too (`state/daemon_nominations.py`).
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
 
@@ -39,16 +41,38 @@ def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> Nod
     usage = node_usage_for(state, own)
     if state.nominated:
         rules = inter_pod_rules_apply(state, own)
-        for pod in blocking_nominated_pods(state, priority, own):
+        for pod in blocking_preemptors(state, priority, own):
             row = usage.columns.row[str(pod.nominated)]
             usage.reserve(row, current_shape(state, pod, rules=rules))
             if usage.claims is not None:
                 usage.claims.add_pod(pod.key, row)
+    if state.daemons.nominated:
+        reserve_requests(usage, blocking_daemon_pods(state, priority))
     return usage
+
+
+def reserve_requests(usage: NodeUsage, nominated: Iterable[Pod]) -> None:
+    """Reserve the requests and host ports of nominated Pods, in one step for each shape."""
+    rows: dict[PodShape, list[int]] = {}
+    for pod in nominated:
+        rows.setdefault(pod.spec.shape, []).append(usage.columns.row[str(pod.nominated)])
+    for shape, of_shape in rows.items():
+        usage.reserve_all(Counter(of_shape), shape)
 
 
 def blocking_nominated_pods(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
     """Yield the nominated Pods of at least `priority`, except those in `own`. Their room must stay free."""
+    yield from blocking_preemptors(state, priority, own)
+    yield from blocking_daemon_pods(state, priority)
+
+
+def blocking_daemon_pods(state: State, priority: int) -> Iterator[Pod]:
+    """Yield the DaemonSets' Pods of at least `priority` that count as nominated, in no fixed order."""
+    return (pod for pods in state.daemons.nominated.values() for pod in pods if pod.spec.priority >= priority)
+
+
+def blocking_preemptors(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
+    """Yield the queued Pods of at least `priority` that have a nominated node, except those in `own`."""
     mine = {pod.key for pod in own}
     for key in state.nominated:
         pod = state.pods[key]

@@ -135,7 +135,7 @@ def wake_on_pod_changed(
     """Retry the refused entities that may fit now that the spec of a Pod on a node has changed."""
     if before.priority != after.priority or before.peer.terms != after.peer.terms:
         state.queue.record_and_wake(ChangeKind.FREED, position)
-    elif _requests_and_ports_of(before.shape) != _requests_and_ports_of(after.shape):
+    elif requests_and_ports_of(before.shape) != requests_and_ports_of(after.shape):
         wake_on_pod_removed(state, node, before, position)
         wake_on_pod_placed(state, node, after, position)
     elif before.peer != after.peer:
@@ -307,9 +307,8 @@ def _free_amounts_before(state: State, facts: NodeFacts, freed: Mapping[str, int
     It is negative if the node was overcommitted. Pods that are nominated to the node count as using it.
     """
     used = state.nodes.used(facts.name)
-    shapes = [pod.spec.shape for pod in state.pods_nominated_to(facts.name)]
-    for shape in shapes:
-        for resource, amount in ((PODS, 1), *shape.requests):
+    for pod in (*state.pods_nominated_to(facts.name), *state.daemons.nominated.get(facts.name, ())):
+        for resource, amount in ((PODS, 1), *pod.spec.shape.requests):
             used[resource] = used.get(resource, 0) + int(amount)
     return {
         resource: int(facts.allocatable.get(resource, 0)) - used.get(resource, 0) - amount
@@ -324,7 +323,7 @@ def _count_fitting_pods(shape: PodShape, free: Mapping[str, int]) -> int:
     )
 
 
-def _requests_and_ports_of(shape: PodShape) -> PodShape:
+def requests_and_ports_of(shape: PodShape) -> PodShape:
     return PodShape(
         requests=shape.requests,
         scored_cpu=shape.scored_cpu,

@@ -47,6 +47,7 @@ from ganger.domain.state.conditions import (
     is_incomplete_condition_due,
     set_failed_binding_condition,
 )
+from ganger.domain.state.daemon_nominations import update_daemon_nominations
 from ganger.domain.state.gpu import fold as gpu
 from ganger.domain.state.member_priority import new_member_sets_priority, with_member_priority
 from ganger.domain.state.objects import (
@@ -120,6 +121,8 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
                 reduce(state, payload, event.position, at)
             else:
                 gpu.reduce_with_gpu_policy(reduce, state, payload, event.position, at)
+            if state.daemons.changed_nodes:
+                update_daemon_nominations(state, event.position)
         except CorruptLog as error:
             if error.position is None:
                 raise CorruptLog(str(error), position=event.position) from error
@@ -135,6 +138,7 @@ def fork_as_observed_only(state: State) -> State:
     other = state.fork(share_pods=False)
     for observed in state.observed.scheduler_change_events(()):
         _change_scheduling_scope(other, observed, state.position, state.at)
+    update_daemon_nominations(other, state.position)
     return other
 
 
@@ -210,6 +214,9 @@ def _apply_pod_updated(state: State, updated: ev.PodUpdated, position: int, at: 
         _undo_eviction(state, pod, position)
     elif updated.wait is None:
         _apply_pod_change(state, pod, updated, position, at)
+    elif state.stage_of(pod) is PodStage.FOREIGN:
+        pod.wait = updated.wait
+        state.daemons.add(pod)
     elif pod.node is None:  # else it was assumed meanwhile, which has ended its wait
         pod.wait = updated.wait
         update_entity_of_pod(state, pod, position, at)
@@ -438,6 +445,8 @@ def _apply_verdict_observed(state: State, verdict: ev.VerdictObserved, position:
 def _set_observed_condition(state: State, pod: Pod, kind: str, condition: StatusCondition) -> None:
     if kind == POD_SCHEDULED and pod.node is None:
         pod.condition = condition
+        if state.stage_of(pod) is PodStage.FOREIGN:
+            state.daemons.add(pod)  # again, since a refusal can end its nomination
     elif kind == DISRUPTION_TARGET:
         state.remove_pod(pod)
         pod.disruption = condition
@@ -575,6 +584,7 @@ def _apply_node_added(state: State, added: ev.NodeAdded, position: int, at: int)
         added.key, metadata.uid, position, position, position, parse_time_or(metadata.creation_timestamp, at)
     )
     state.nodes.put(read_node(added.object))
+    state.daemons.mark_node_changed(added.key)
     state.absent.pop(added.key, None)
     hints.wake_on_node_added(state, added.key, position)
 
@@ -587,6 +597,7 @@ def _apply_node_updated(state: State, updated: ev.NodeUpdated, position: int, _:
         state.node_records[record.key] = msgspec.structs.replace(record, manifest=position, revision=position)
         before = state.nodes.facts(updated.key)
         state.nodes.put(read_node(updated.object))
+        state.daemons.mark_node_changed(updated.key)
         hints.wake_on_node_changed(state, before, position)
 
 
@@ -595,6 +606,7 @@ def _apply_node_deleted(state: State, deleted: ev.NodeDeleted, position: int, at
     if record is None:
         raise CorruptLog(f"there is no Node {deleted.key}")
     state.nodes.remove(deleted.key)
+    state.daemons.mark_node_changed(deleted.key)
     _update_absent_nodes(state, deleted.key, position, at)
     hints.wake_on_node_deleted(state, deleted.key, position)
 

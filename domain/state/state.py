@@ -56,6 +56,7 @@ from ganger.domain.state.objects import (
     with_key,
     without_key,
 )
+from ganger.domain.state.pending_daemons import PendingDaemons
 from ganger.domain.state.queue import Entity, Lane, Queue
 from ganger.domain.state.read_objects import ReadObject, ReadObjects
 from ganger.domain.state.snapshots.columns import PodColumns, count_combinations, group_rows_by
@@ -111,6 +112,7 @@ class State:
         """Pending Pods that are nominated to a node."""
         self.nominated_to: dict[str, tuple[str, ...]] = {}
         """The keys of these Pods by node, in the same order."""
+        self.daemons = PendingDaemons()
         self.evicted: dict[str, None] = {}
         """Pods on nodes that the scheduler has evicted and that have not ended."""
         self.group_priorities: dict[int, int] = {}
@@ -435,7 +437,9 @@ class State:
                 self.assumed[pod.key] = None
             if pod.disruption is not None:
                 self.evicted[pod.key] = None
-        elif pod.nominated is not None and stage is PodStage.PENDING:
+        elif stage is PodStage.FOREIGN:
+            self.daemons.add(pod)
+        elif pod.nominated is not None:
             self.nominate(pod, pod.nominated)
         if pod.group is not None:
             members = self.members.get(pod.group)
@@ -539,6 +543,7 @@ class State:
         spec = pod.spec
         self.nodes.add_pods(node, self.shape_of(pod), self.affinity_peer_of(pod), count)
         self.gpu.update_gpu_usage(node, pod, count, self.gpus_of)
+        self.daemons.mark_node_changed(node)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
 
     def _add_pending(self, waiting: EntityPendingPods, pod: Pod) -> None:
@@ -582,6 +587,9 @@ class State:
             else:
                 del self.bound_priorities[spec.priority]
             self.evicted.pop(pod.key, None)
+            self.daemons.mark_node_changed(pod.node)
+        elif stage is PodStage.FOREIGN:
+            self.daemons.remove(pod)
         self._forget_nomination(pod)
         if pod.group is not None:
             members = self.members[pod.group]
@@ -835,6 +843,7 @@ class State:
         other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
         other.nominated_to = self.nominated_to.copy()
+        other.daemons = self.daemons.copy()
         other._remembered, other._time_limits = {}, None
         return other
 

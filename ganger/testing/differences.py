@@ -85,6 +85,10 @@ def derived_indexes(state: State) -> dict[str, object]:
         "group_priorities": state.group_priorities,
         "nominated": state.nominated,
         "nominated_to": {node: set(keys) for node, keys in state.nominated_to.items()},
+        "pending_daemons": state.daemons.keys_by_node,
+        "nominated_daemons": {
+            node: [pod.key for pod in pods] for node, pods in state.daemons.nominated.items()
+        },
         "evicted": state.evicted,
         "assumed": state.assumed,
         "claim_gates": state.claims.gates,

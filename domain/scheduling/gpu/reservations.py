@@ -19,7 +19,7 @@ from ganger.domain.scheduling.gpu.kept_capacity import (
 )
 from ganger.domain.scheduling.gpu.release import times_gangs_become_releasable
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose, apply_reservations
-from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, usage_with_nominated
+from ganger.domain.scheduling.nominated_nodes import blocking_preemptors, usage_with_nominated
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -93,7 +93,7 @@ def node_usage_for_attempt(state: State, entity: Entity, own: Sequence[Pod], now
     usage = usage_with_nominated(state, entity.priority, own)
     for other in reservations_for_others(state, entity, now):
         apply_reservations(usage, other.shares)
-    for leader in blocking_nominated_pods(state, entity.priority, own):
+    for leader in blocking_preemptors(state, entity.priority, own):
         apply_reservations(usage, follower_reservations(state, usage, leader))
     if state.gpu.setbacks.has_refusing_nodes:
         exclude_node_devices(usage, nodes_closed_by_device_errors(state, entity.namespace, now))

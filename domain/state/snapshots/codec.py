@@ -8,6 +8,7 @@ from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
+from ganger.domain.state.daemon_nominations import derive_daemon_nominations
 from ganger.domain.state.gpu.policy_state import HeldNodes, JobRecord, Setbacks
 from ganger.domain.state.objects import (
     NodeAbsence,
@@ -209,6 +210,7 @@ def _decode_and_rebuild(
     else:
         state.claims = claims
     state.load_pods(pods, image.pods)
+    derive_daemon_nominations(state)
     state.priority_classes = image.priority_classes
     state.budgets = {budget.key: budget for budget in image.budgets}
     state.queue.last_changes[: len(image.last_changes)] = image.last_changes

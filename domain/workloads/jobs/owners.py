@@ -145,11 +145,15 @@ def normalize_kind(text: str) -> str:
     return "vcjob" if word == "job" and group.endswith("volcano.sh") else word
 
 
+def is_daemon_set(api_version: str, kind: str) -> bool:
+    return (api_version, kind) == ("apps/v1", "DaemonSet")
+
+
 def is_daemon_or_mirror_pod(manifest: Mapping[str, Any]) -> bool:
     """Return True for a DaemonSet Pod or a mirror Pod (recorded ones are recognized by a Node owner)."""
     metadata = manifest["metadata"]
     owner = controller_reference(metadata) or {}
-    is_daemon = owner.get("kind") == "DaemonSet" and owner.get("apiVersion", "apps/v1") == "apps/v1"
+    is_daemon = is_daemon_set(owner.get("apiVersion", "apps/v1"), owner.get("kind", ""))
     return (
         is_daemon or owner.get("kind") == "Node" or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
     )

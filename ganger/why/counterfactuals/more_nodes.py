@@ -272,7 +272,8 @@ def _do_daemon_sets_take_ports(context: SearchContext, model: str) -> bool:
 
 def _daemon_pods_on(context: SearchContext, node: str) -> list[Pod]:
     pods = (pod for pod in context.pods_by_node.get(node, ()) if not ends_by_itself(context.state, pod))
-    return daemon_pods_among(pods, OwnerLookup(context.manifests_at, {}))
+    bound = daemon_pods_among(pods, OwnerLookup(context.manifests_at, {}))
+    return [*bound, *context.state.daemons.nominated.get(node, ())]
 
 
 def _allocatable_after_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:

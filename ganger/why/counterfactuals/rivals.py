@@ -21,6 +21,7 @@ from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit
 from ganger.domain.scheduling.capacity_bound import CapacityBound
+from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, reserve_requests
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
 from ganger.domain.state.queue import Entity
@@ -37,13 +38,17 @@ _MAX_K: Final = 8
 
 
 def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, Demand]]:
-    """Yield each other waiting Pod or group with its demand, including Pods of other schedulers."""
+    """Yield each other waiting Pod or group with its demand, including Pods of other schedulers.
+
+    The Pod of a DaemonSet is no rival if every attempt of `own` leaves room for it.
+    """
     for entity in state.queue.entities.values():
         if entity is not own and (demand := _rival_demand(state, entity)) is not None:
             yield entity, demand
+    with_room = {pod.key for pod in blocking_daemon_pods(state, own.priority)}
     for pod in state.pods.values() if state.schedules else ():
         is_waiting = pod.node is None and pod.deletion is None and not pod.spec.gates
-        if is_waiting and state.stage_of(pod) is PodStage.FOREIGN:
+        if is_waiting and state.stage_of(pod) is PodStage.FOREIGN and pod.key not in with_room:
             yield pod, single_pods_demand(pod.spec.shape, 1, pod.spec.priority, pod.spec.scheduler)
 
 
@@ -88,6 +93,7 @@ class Rivalry:
         if root is not None and root.kind == POD_GROUP:
             self._needed = max(state.count_missing_pods(root), 1)
         self._usage = state.nodes.usage_for_cycle(state.profile_for(self._pods))
+        reserve_requests(self._usage, blocking_daemon_pods(state, own.priority))
         self._capacity = CapacityBound(state)
 
     @cached_property

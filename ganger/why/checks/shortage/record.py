@@ -13,7 +13,7 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import GangPart, Horizon, NodeShortage, NodesWithTrait, ShortageRow
-from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
+from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, blocking_preemptors
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import POD_GROUP, Pod
@@ -140,7 +140,12 @@ def shortage_of_demands(
                 topology=gap.topology,
                 choice=next((group.choice for group in demand.walk() if group.choice), None),
                 runs_in_turn=rows[0].placed > 0 and _runs_with_minimum(waiting),
-                nominated=_nominated_pods(waiting, rows),
+                nominated=_on_reserved_nodes(
+                    rows, blocking_preemptors(waiting.state, waiting.entity.priority, waiting.pods)
+                ),
+                daemon_pods=_on_reserved_nodes(
+                    rows, blocking_daemon_pods(waiting.state, waiting.entity.priority)
+                ),
                 enclosing_group=_enclosing_group(case, waiting.entity, demand),
                 groups=_groups_starting_together(demand),
                 unusable_elsewhere=_unusable_nodes_elsewhere(gap, capacity, horizon) if occupants else (),
@@ -298,8 +303,7 @@ def _make_rows(
         yield row
 
 
-def _nominated_pods(waiting: WaitingPods, rows: Sequence[ShortageRow]) -> tuple[Ref, ...]:
+def _on_reserved_nodes(rows: Sequence[ShortageRow], nominated: Iterable[Pod]) -> tuple[Ref, ...]:
     if not (reserved := {node for row in rows for node in row.reserved}):
         return ()
-    pods = blocking_nominated_pods(waiting.state, waiting.entity.priority, waiting.pods)
-    return tuple(sorted(Ref.parse(pod.subject) for pod in pods if pod.nominated in reserved))
+    return tuple(sorted(Ref.parse(pod.subject) for pod in nominated if pod.nominated in reserved))

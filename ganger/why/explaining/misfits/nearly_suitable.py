@@ -263,7 +263,7 @@ class NodeSuitability:
     def blocking_nominated_pods(self) -> list[Pod]:
         """Return the other Pods whose nomination to a node takes room that this Pod could use."""
         state, entity = self._state, self._state.entity_of(self._pod)
-        if entity is None or not state.nominated:
+        if entity is None or not (state.nominated or state.daemons.nominated):
             return []
         own = list(state.pending_pods_of(entity))
         without, beside = (

@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from ganger.domain.describing.avoided_nodes import IS_AVOIDED
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.phrase import Phrase, RefList, phrase
+from ganger.domain.findings.phrase import Phrase, Ref, phrase
+from ganger.domain.findings.shortage_words import describe_nominated_pods
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS, insufficient_text
 from ganger.domain.kube.wording import by_count, compress_names, first_few
@@ -106,7 +107,7 @@ def _explain_by_filters(
         sentences = dict.fromkeys(_describe_reason(state, shape, nodes, each, is_after_own) for each in rules)
         reasons = (*sentences, *_describe_full_nodes(shape, true_reasons))
         found = WhyNoneFits(kind, reasons, tuple(closed), resource, near_node_and_pod_subjects(near))
-        return _with_nomination_reason(found, nodes.blocking_nominated_pods() if nodes else ())
+        return _with_nomination_reason(state, found, nodes.blocking_nominated_pods() if nodes else ())
     if near:
         shown = [] if _is_node_filter_reason(first) and near[0].kind is kind else [first]
     elif resource is not None and (nodes is None or nodes.largest_allocatable(resource)):
@@ -134,7 +135,7 @@ def _explain_by_filters(
         resource,
         near_node_and_pod_subjects(near),
     )
-    return _with_nomination_reason(found, nodes.blocking_nominated_pods() if nodes else ())
+    return _with_nomination_reason(state, found, nodes.blocking_nominated_pods() if nodes else ())
 
 
 def _is_rule_about_other_pods(reason: NodeReason) -> bool:
@@ -184,14 +185,16 @@ def _is_node_filter_reason(reason: NodeReason) -> bool:
     return isinstance(filter_named(reason.filter), NodeFilter)
 
 
-def _with_nomination_reason(misfit: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
+def _with_nomination_reason(state: State, misfit: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
     """Add the reason that capacity which looks free is reserved for the nominated `pods`."""
     if not pods:
         return misfit
     where = first_few(compress_names(sorted({str(pod.nominated) for pod in pods})))
-    which = RefList.of(*(pod.subject for pod in pods))
+    preemptors = [Ref.parse(pod.subject) for pod in pods if pod.key in state.nominated]
+    daemon_pods = [Ref.parse(pod.subject) for pod in pods if pod.key not in state.nominated]
+    which = describe_nominated_pods(preemptors, daemon_pods)
     return misfit._replace(
-        reasons=(*misfit.reasons, (f"capacity on {where} is reserved for ", which, ", by nomination")),
+        reasons=(*misfit.reasons, (f"capacity on {where} is reserved for ", *which)),
         objects=(*misfit.objects, *(pod.subject for pod in pods[:_MAX_OBJECTS])),
     )
 
