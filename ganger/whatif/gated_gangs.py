@@ -1,12 +1,13 @@
 """Gangs that another system gates: a simulation shows only whether there is room for them."""
 
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
 from ganger.domain.findings.phrase import Ref
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.whatif.kueue_admissions import AdmissionComparison
 from ganger.why.case.case import Case
 from ganger.why.case.room_once_admitted import dry_run_once_admitted, unknown_room_reason
 from ganger.why.waiting.observed_queue import gated_gangs
@@ -35,8 +36,16 @@ class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
         return bool(self.room) != bool(self.room_without) or bool(self.unknown) != bool(self.unknown_without)
 
 
-def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> Iterator[HeldOutcome]:
-    """Yield, for each gang gated in both forks, whether it would fit in each. Skips those in `judged`."""
+def gated_gang_outcomes(
+    without: Fork, changed: Fork, kueue: AdmissionComparison | None
+) -> Iterator[HeldOutcome]:
+    """Yield, for each gang gated in both forks, whether it would fit in each.
+
+    Room starts no gang that the model of Kueue keeps waiting, so such gangs are left out. A gang that the
+    model admits in both forks is named only if the change affects its room.
+    """
+    judged = kueue.judged_groups() if kueue else set()
+    admitted = kueue.groups_with_due_admission() if kueue else set()
     gated = (
         gang
         for gang in gated_gangs(changed.cluster, changed.state)
@@ -46,7 +55,7 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
         subject = gang.group.subject
         room_without, unknown_without = _fit_text_and_unknown_reason(without, subject)
         room, unknown = _fit_text_and_unknown_reason(changed, subject)
-        yield HeldOutcome(
+        outcome = HeldOutcome(
             group=subject,
             system=gang.system.system,
             room_without=room_without,
@@ -54,6 +63,8 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
             unknown_without=unknown_without,
             unknown=unknown,
         )
+        if outcome.affected or subject not in admitted:
+            yield outcome
 
 
 def _fit_text_and_unknown_reason(fork: Fork, subject: str) -> tuple[str, str]:

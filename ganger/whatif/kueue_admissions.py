@@ -3,11 +3,15 @@
 In the changed fork, evicted Workloads lose their Pods at once, and admitted ones get theirs. What Kueue would
 do in both forks is done in neither.
 
+If the forks then repeat a record, they get the recorded decisions of Kueue. The model runs once more at the
+end, to tell which Workloads still wait.
+
 If all Pod templates of a job name the same LocalQueue, the job enters that LocalQueue, as if it had the
 label itself.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.phrase import Ref
@@ -19,11 +23,17 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
 from ganger.whatif.deleted_jobs import append_with_garbage
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.whatif.kueue_cycles import case_in_fork, has_quota_reserved, simulate_kueue_cycles
+from ganger.whatif.kueue_cycles import KueueDecisions, case_in_fork, has_quota_reserved, simulate_kueue_cycles
 from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submissions import KueueAdmissionDecision, Submission, job_manifests_among, submit_job
 from ganger.why.trial.job_removal import pod_deleted_event
 from ganger.worker.batch import RequestOutcome
+
+ASSUMED_LATER_ADMISSIONS: Final = (
+    "Kueue is simulated only at the time of the change. "
+    "Its later admissions and evictions are those of the log"
+)
+_DIFFERS_AT_END: Final = "it waits at the end of the log, where the change would alter Kueue's decision"
 
 
 class WorkloadOutcome(WhatIfPart, frozen=True, kw_only=True):
@@ -75,6 +85,8 @@ class AdmissionComparison:
             or turns.jobs.get(key) in edited
         }
         self._submissions: dict[str, Submission] = {}
+        self._last = turns
+        self._differing_at_end: list[str] = []
 
     @staticmethod
     def is_kueue_involved(changed: Fork, outcomes: Sequence[RequestOutcome]) -> bool:
@@ -94,7 +106,7 @@ class AdmissionComparison:
             *turns.evicted
         }
         for key in self._differing:
-            if (ref := self._job_ref(key)) is not None and (
+            if (ref := self._job_ref(key, turns)) is not None and (
                 key in turns.admitted or key not in turns.evicted
             ):
                 if not may_submit():
@@ -107,14 +119,32 @@ class AdmissionComparison:
         settled = (key for key in turns.jobs if key not in with_quota or key in self._submissions)
         return {turns.jobs[key]: self._submissions.get(key) for key in settled}
 
-    def groups_with_changed_decision(self) -> set[str]:
-        return {f"{POD_GROUP}/{key}" for key in self._differing}
+    def decide_again(self) -> None:
+        """Run the model at the end of the forks, after they have repeated the later events of a record."""
+        before = simulate_kueue_cycles(self._without)
+        self._last = last = simulate_kueue_cycles(self._changed, self._written)
+        self._differing_at_end = [
+            key
+            for key in sorted(last.objects.workloads)
+            if key not in self._differing and (key in last.admitted) != (key in before.admitted)
+        ]
+
+    def judged_groups(self) -> set[str]:
+        """Return the groups for which the model has the answer, whatever room the nodes have."""
+        last = self._last
+        waiting = last.objects.workloads.keys() - last.unknown.keys() - last.admitted.keys()
+        return {f"{POD_GROUP}/{key}" for key in (*waiting, *self._differing, *self._differing_at_end)}
+
+    def groups_with_due_admission(self) -> set[str]:
+        """Return the groups that Kueue is about to admit. If it does so in both forks, they get no Pods."""
+        return {f"{POD_GROUP}/{key}" for key in self._last.admitted}
 
     def jobs_still_without_quota(self) -> Iterator[Ref]:
-        turns = self._turns
-        for key, each in sorted(turns.objects.workloads.items()):
-            is_out = each.finished or each.reservation or key in turns.admitted or key in self._differing
-            if not is_out and (ref := self._job_ref(key)) is not None:
+        last = self._last
+        for key, each in sorted(last.objects.workloads.items()):
+            is_out = each.finished or each.reservation or key in last.admitted
+            is_reported = key in self._differing or key in self._differing_at_end
+            if not (is_out or is_reported) and (ref := self._job_ref(key, last)) is not None:
                 yield ref
 
     def workload_outcomes(self, *, complete: bool) -> Iterator[WorkloadOutcome]:
@@ -147,10 +177,13 @@ class AdmissionComparison:
                 fits=fits if quota else None,
                 because=because,
             )
+        for key in self._differing_at_end:
+            job = self._last.jobs[key].subject if key in self._last.jobs else None
+            yield WorkloadOutcome(workload=key, job=job, reserved=None, because=_DIFFERS_AT_END)
 
-    def _job_ref(self, key: str) -> Ref | None:
+    def _job_ref(self, key: str, turns: KueueDecisions) -> Ref | None:
         group = Ref.parse(f"{POD_GROUP}/{key}") if key in self._changed.state.groups else None
-        return self._turns.jobs.get(key) or group
+        return turns.jobs.get(key) or group
 
     def _admission_decision(self, key: str, *, has_quota: bool) -> KueueAdmissionDecision:
         turns = self._turns

@@ -1,11 +1,12 @@
 """The jobs that wait with and without a change, grouped by cause."""
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import VerdictKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import render_finding
@@ -13,12 +14,15 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork
+from ganger.whatif.submissions import Submission
+from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.explaining.explain import explain
 from ganger.why.waiting.failed_checks import CheckGuard
 
 _MOST_DIAGNOSES: Final = 20
 """A diagnosis reads the whole cluster, so only so many are made for one list, unless all are asked for."""
+_LOSES_ITS_TURN: Final = "it waits its turn: other Workloads compete for the free quota"
 
 
 class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
@@ -141,7 +145,26 @@ class WaitingJobs:
             first = guard.failure or next(iter(findings), None)
             if first is None:
                 self._causes[entity] = _Cause(self._verdict_of(entity), None, None)
+            elif not guard.failure and entity in self._stopped and _has_quota_if_alone(findings):
+                self._causes[entity] = _Cause(Code.QUEUE_BEHIND_ANOTHER, None, _LOSES_ITS_TURN)
             else:
                 because = render_finding(first, Audience(ref.namespace)).details
                 self._causes[entity] = _Cause(first.code, first.resource, because)
         return self._causes[entity]
+
+
+def _has_quota_if_alone(findings: Iterable[Finding]) -> bool:
+    """The checks see only Kueue's next cycle. In its later cycles, other Workloads can take the quota."""
+    return any(each.code == Code.QUEUE_HAS_QUOTA for each in findings)
+
+
+def jobs_still_without_pods(released: Iterable[Submission], log: Case) -> dict[Ref, Sequence[Finding]]:
+    """Return the findings of the resubmitted jobs that get their Pods neither by the change nor in the `log`.
+
+    `log` is the real cluster at the end of the simulation.
+    """
+    return {
+        each.ref: each.findings
+        for each in released
+        if each.is_blocked_before_scheduling and log.for_other_job(each.ref).job.missing
+    }

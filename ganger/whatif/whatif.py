@@ -22,7 +22,7 @@ from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, mark_repeats
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
-from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
@@ -60,16 +60,17 @@ from ganger.whatif.gangs_below_minimum import (
     gangs_dropped_below_minimum,
 )
 from ganger.whatif.gated_gangs import HeldOutcome, gated_gang_outcomes
-from ganger.whatif.kueue_admissions import AdmissionComparison, WorkloadOutcome
+from ganger.whatif.kueue_admissions import ASSUMED_LATER_ADMISSIONS, AdmissionComparison, WorkloadOutcome
 from ganger.whatif.kueue_cycles import with_case_before_change
 from ganger.whatif.new_objects import admit_new_objects
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.source_doubts import find_unserved_objects, with_source_doubt
-from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
+from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs, jobs_still_without_pods
 from ganger.whatif.submissions import Submission, resubmit_blocked_jobs, submit_changed_jobs
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.whatif.unchecked import doubts_by_namespace
+from ganger.why.case.case import NO_JOB, Case
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
@@ -149,8 +150,9 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     taint_evictions: tuple[TaintEviction, ...] = ()
     """The Pods that Kubernetes would evict for a new `NoExecute` taint. In the simulation they stay."""
     held: tuple[HeldOutcome, ...] = ()
-    """Whether the gangs that another system keeps waiting would fit. That system is not simulated. The
-    Workloads in `admissions` are left out."""
+    """Whether the gangs that another system keeps waiting would fit. That system is not simulated. A
+    Workload that ganger's model of Kueue judges is here only if Kueue is about to admit it, and the change
+    affects its room."""
     still_waiting: tuple[StillWaiting, ...] = ()
     """The first of the groups and single Pods that wait in both forks, by name."""
     not_judged: tuple[UnjudgedStart, ...] = ()
@@ -180,7 +182,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     untested_next_runs: tuple[str, ...] = ()
     """Sentences about the next runs that were not tested, as after the deadline."""
     assumed: tuple[str, ...] | UnsetType = UNSET
-    """Sentences about how the simulation may differ from kube-scheduler. Left out if there are none."""
+    """Sentences about how the simulation may differ from the cluster. Left out if there are none."""
 
     @property
     def same(self) -> bool:
@@ -282,7 +284,10 @@ def whatif(
     differences = list(_outcome_differences(compared, *trackers))
     if save is not None:
         save_fork(changed, save)
-    stopped = {each.ref: each.findings for each in released if each.is_blocked_before_scheduling}
+    if kueue and recorded:
+        kueue.decide_again()
+    logged = parent.state_at(recorded.until.position) if recorded else without.state
+    stopped = jobs_still_without_pods(released, Case(parent, logged, without.clock.now(), NO_JOB))
     waiting = WaitingJobs(
         changed,
         {**stopped, **dict.fromkeys(kueue.jobs_still_without_quota() if kueue else ())},
@@ -295,6 +300,9 @@ def whatif(
     assumed = [note for each in outcomes if each.kind is CONFIGURATION for note in each.warnings]
     if _has_uncertain_victims(differences, forks):
         assumed.append(ASSUMED_VICTIMS)
+    if kueue and recorded:
+        assumed.append(ASSUMED_LATER_ADMISSIONS)
+    assumed += _replaced_change_sentences(outcomes, changed.requests.first_edits)
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
@@ -306,9 +314,7 @@ def whatif(
         differences=tuple(differences),
         below_minimum=tuple(gangs_dropped_below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
-        held=tuple(
-            gated_gang_outcomes(without, changed, kueue.groups_with_changed_decision() if kueue else ())
-        ),
+        held=tuple(gated_gang_outcomes(without, changed, kueue)),
         admissions=tuple(kueue.workload_outcomes(complete=complete)) if kueue else (),
         still_waiting=tuple(map(waiting.verdict_and_cause_of, unaffected[:_MOST_WAITING])),
         not_judged=tuple(_uncertain_starts(trackers[1])),
@@ -425,6 +431,13 @@ def _add_remedies_to_blocked_jobs(
 def _same_findings_key(job: SubmittedJob) -> Hashable:
     """Return a key that the jobs of one gang or tree share if the same was found for them."""
     return job.root_group or job.subject, tuple(each.text for each in job.findings)
+
+
+def _replaced_change_sentences(outcomes: Iterable[RequestOutcome], edits: Mapping[str, int]) -> Iterator[str]:
+    for outcome in outcomes:
+        subject = f"{outcome.kind.name}/{outcome.key}"
+        if subject in edits and outcome.change != "unchanged":
+            yield f"The log has an edit of {subject} at {rfc3339(edits[subject])}, which replaces the change"
 
 
 def _has_uncertain_victims(differences: Iterable[OutcomeDifference], forks: Sequence[Fork]) -> bool:

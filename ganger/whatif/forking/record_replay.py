@@ -21,11 +21,11 @@ from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.lives.pod_life import PodLife
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.followed_pods import UNREAD_TYPES
 from ganger.store.log import EventLog
+from ganger.whatif.forking.read_object_replay import ReadObjectReplayer
 from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_update
+from ganger.whatif.forking.simulated_pods import SimulatedPods, controller_uid_or
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.controller import existing_manifest
@@ -43,6 +43,7 @@ from ganger.worker.kubelet import pod_status_of
 #   replacement that its controller made, and ends as that did, but not before the replacement's creation.
 #   Without a replacement, it ends when its group is deleted, in the same way as the last other member. If the
 #   fork does preempt it, the shutdown takes the recorded time, and the replacement is created.
+# - If the change has let its job create Pods earlier, one of these Pods stands in for it in the same way.
 #
 # A deleted group stays until its Pods have ended. If its last member was deleted unfinished, so are its Pods.
 
@@ -131,6 +132,7 @@ class PodReplayer:
         self._named: defaultdict[str, list[ReplayedPod]] = defaultdict(list)
         self._plans: list[tuple[int, int, ReplayedPod]] = []
         self._order = count()
+        self._simulated = SimulatedPods(fork)
         fork.listen(self._reschedule_changed_pods)
 
     def pods_with_key(self, key: str) -> list[ReplayedPod]:
@@ -149,10 +151,20 @@ class PodReplayer:
         state = self._fork.state
         older = (each for each in self.pods_with_key(new.key) if each.creation or each.pod_in_fork(state))
         self._named[new.key] = [*older, new]
+        victim = victim or self._simulated_pod_like(added, life)
         if victim is not None and (spared := victim.stand_in or victim).is_active_in_fork(state):
             new.stand_in, spared.replacement, spared.ends_like = spared, new, life
             self.schedule_next_step(spared)
         self.schedule_next_step(new)
+
+    def _simulated_pod_like(self, added: ev.PodAdded, life: PodLife) -> ReplayedPod | None:
+        """Give the `life` of a recorded Pod to a Pod that the fork has created for the same job."""
+        pod = self._simulated.pop_pod_like(added)
+        if pod is None:
+            return None
+        made = ReplayedPod(pod.key, pod.uid, pod.manifest, life, life, self._simulated.started.get(pod.key))
+        self._named[pod.key].insert(0, made)
+        return made
 
     def _read_life(self, key: str, after: int, stored: Pod | None = None) -> PodLife:
         """Follow through the record a Pod that is `stored` at the position `after`, or is added next."""
@@ -238,6 +250,7 @@ class RecordReplayer(RequestReplayer):
         super().__init__(record, fork, until)
         self._record = record
         self._pods = PodReplayer(record.log, fork, until)
+        self._read_objects = ReadObjectReplayer(fork.state)
         self._victims: dict[str, dict[str, ReplayedPod]] = {}
         """The Pods that were preempted in the record and not replaced yet, by `_replacement_key` and key."""
         self._stopped: set[ReplayedPod] = set()
@@ -251,6 +264,10 @@ class RecordReplayer(RequestReplayer):
     @property
     def pods_with_unknown_run_time(self) -> list[str]:
         return self._pods.pods_with_unknown_run_time()
+
+    @property
+    def first_edits(self) -> Mapping[str, int]:
+        return self._read_objects.first_edits
 
     def replay_next(self) -> None:
         due = self._pods.next_due()
@@ -288,7 +305,7 @@ class RecordReplayer(RequestReplayer):
                 batch.payloads.append(group)
                 return True
             case ev.ObjectObserved() | ev.ObjectGone() as change:
-                batch.payloads += _edit_events_of_read_only_object(self._fork.state, change)
+                batch.payloads += self._read_objects.events_for(self._fork.state, change, event.at)
                 return False  # no request to the scheduler
             case _:
                 return super()._replay_event(batch, event)
@@ -376,10 +393,8 @@ class RecordReplayer(RequestReplayer):
 
 def _replacement_key(key: str, pod: Mapping[str, Any]) -> str:
     """Return the key that a Pod shares with its replacement: controller and Job index, or its own key."""
-    owners = pod["metadata"].get("ownerReferences") or ()
-    maker = next((each["uid"] for each in owners if each.get("controller") and each.get("uid")), key)
     labels = pod["metadata"].get("labels") or {}
-    return f"{maker}/{labels.get(_JOB_INDEX, '')}"
+    return f"{controller_uid_or(pod, key)}/{labels.get(_JOB_INDEX, '')}"
 
 
 def _merge_update_into_pod_added(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:
@@ -409,18 +424,3 @@ def _delete_group_once_empty(batch: Batch, kind: Kind, key: str) -> None:
     metadata.pop("deletionTimestamp", None)
     batch.replace_without_admission(kind, key, {**group, "metadata": metadata})
     batch.delete(kind, key)
-
-
-def _edit_events_of_read_only_object(
-    state: State, change: ev.ObjectObserved | ev.ObjectGone
-) -> list[ev.Payload]:
-    """Return the events for a user's change of a read-only object. Statuses and Events are dropped."""
-    existing = state.read_objects.get(change.kind, {}).get(change.key)
-    if isinstance(change, ev.ObjectGone):
-        return [] if existing is None else [change]
-    if change.kind in (KUBE_EVENT.name, POD_STATUS.name):
-        return []
-    requested = {**msgspec.json.decode(change.object), "status": {}}
-    if existing is not None and {**existing.manifest, "status": {}} == requested:
-        return []
-    return [msgspec.structs.replace(change, object=msgspec.Raw(canonical_json(requested)))]

@@ -10,7 +10,7 @@ preempted ends as its recorded replacement did, or else with its group. A Pod th
 Pod was preempted also fails.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, TypeVar, assert_never
 
 import msgspec
@@ -66,6 +66,11 @@ class RequestReplayer:
     def pods_with_unknown_run_time(self) -> list[str]:
         """The keys of Pods that never end in the fork because their run time was not recorded."""
         return []
+
+    @property
+    def first_edits(self) -> Mapping[str, int]:
+        """When the log has first edited each job, quota or queue of a real cluster, by subject."""
+        return {}
 
     def replay_next(self) -> None:
         stored = self._next

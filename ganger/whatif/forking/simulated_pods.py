@@ -1,0 +1,51 @@
+"""The Pods that ganger has created for jobs in a fork. A record may create them later, too."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import msgspec
+
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE
+from ganger.worker.cluster import Cluster
+
+
+class SimulatedPods:
+    """Finds the simulated Pod that already does the work of a recorded Pod."""
+
+    def __init__(self, fork: Cluster) -> None:
+        self._fork = fork
+        self._unmatched: dict[str, list[str]] = {}
+        """The keys of Pods, by the key of their group or else the uid of their controller."""
+        self.started: dict[str, int] = {}
+        """When the fork has bound each Pod, by key."""
+        fork.listen(self._note_events)
+
+    def pop_pod_like(self, recorded: ev.PodAdded) -> Pod | None:
+        """Return a simulated Pod of the same group or controller, each only once; None if none is left."""
+        keys = self._unmatched.get(_group_or_controller(recorded), []) if self._unmatched else []
+        while keys:
+            if (pod := self._fork.state.pods.get(keys.pop(0))) is not None:
+                return pod
+        return None
+
+    def _note_events(self, state: State, events: Iterable[ev.Event]) -> None:
+        for event in events:
+            match event.payload:
+                case ev.PodAdded() as added if MADE_FOR_ROLE.encode() in bytes(added.object):
+                    self._unmatched.setdefault(_group_or_controller(added), []).append(added.key)
+                case ev.PodBound() | ev.PodPlaced() as bound if self._unmatched:
+                    self.started[bound.pod] = event.at
+                case _:
+                    pass
+
+
+def controller_uid_or(pod: Mapping[str, Any], default: str) -> str:
+    owners = pod["metadata"].get("ownerReferences") or ()
+    return next((each["uid"] for each in owners if each.get("controller") and each.get("uid")), default)
+
+
+def _group_or_controller(added: ev.PodAdded) -> str:
+    return added.group or controller_uid_or(msgspec.json.decode(added.object), added.key)
