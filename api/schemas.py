@@ -32,8 +32,8 @@ from ganger.history.timeline import Timeline
 from ganger.questions.named_objects import ResolvedName
 from ganger.replay.replay import ReplayResult
 from ganger.report.totals import Report
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.remedy_simulation import TriedHelp
-from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Brief, Explanation
 from ganger.why.disagreements.listing import DisagreementList
 from ganger.why.explaining.map_parts import NodeMap

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from ganger.replay.steps import Step as Step
     from ganger.report.totals import Report as Report
     from ganger.reproduce.reproduce import Reproduction as Reproduction
-    from ganger.whatif.whatif import WhatIf as WhatIf
+    from ganger.whatif.answer import WhatIf as WhatIf
     from ganger.why.answer.explanation import Explanation as Explanation
     from ganger.why.operations.items import Changes as Changes
     from ganger.why.story.items import StoryPage as StoryPage
@@ -49,7 +49,7 @@ _MODULES = {
     "State": "ganger.domain.state.state",
     "Step": "ganger.replay.steps",
     "StoryPage": "ganger.why.story.items",
-    "WhatIf": "ganger.whatif.whatif",
+    "WhatIf": "ganger.whatif.answer",
     "apply": "ganger.domain.state.reducer",
     "decide": "ganger.domain.scheduling.cycle",
     "fold": "ganger.domain.state.reducer",

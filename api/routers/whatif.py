@@ -17,12 +17,13 @@ from ganger.api.schemas import RequestBody, openapi_responses, request_body_sche
 from ganger.api.url_parameters import AT_HELP, parse_moment
 from ganger.domain.errors import BadRequest
 from ganger.history.times.moments import parse_duration_us
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
 from ganger.whatif.submissions import count_missing_pods
 from ganger.whatif.unknown_kinds import results_for_unknown_job_kinds
-from ganger.whatif.whatif import DEADLINE_S, WhatIf, strip_version_fields, whatif
+from ganger.whatif.whatif import DEADLINE_S, strip_version_fields, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

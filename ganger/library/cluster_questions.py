@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from ganger.replay.steps import Step
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
-    from ganger.whatif.whatif import WhatIf
+    from ganger.whatif.answer import WhatIf
     from ganger.why.answer.explanation import Explanation
     from ganger.why.operations.items import Changes
     from ganger.why.story.items import StoryPage

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from ganger.questions.requested_changes import WhatIfOptions
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
-    from ganger.whatif.whatif import WhatIf
+    from ganger.whatif.answer import WhatIf
     from ganger.why.answer.explanation import Explanation
     from ganger.why.operations.items import Changes
     from ganger.why.quota.listing import QuotaListing

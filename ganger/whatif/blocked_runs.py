@@ -19,6 +19,7 @@ from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.next_runs.cron_jobs import active_cron_jobs
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -75,9 +76,20 @@ def runs_blocked_by_change(
         for run in result.blocked
         if run.job.subject not in edited and not (run.ran_once and run.job.subject in affected)
     ]
+    blocked += _runs_in_deleted_namespaces(logged, outcomes)
     untested = [sentence for result in results for sentence in result.unexamined]
     untested += _doubts_about_trimmed_pods(results[-1].with_trimmed_pods, outcomes, without, changed)
     return tuple(blocked), tuple(untested)
+
+
+def _runs_in_deleted_namespaces(logged: Case, outcomes: Sequence[RequestOutcome]) -> Iterator[BlockedNextRun]:
+    """Yield the CronJobs that are deleted with their Namespace. The user has not named these jobs."""
+    deleted = {each.key for each in outcomes if each.kind is NAMESPACE and each.object is None}
+    for job in active_cron_jobs(logged) if deleted else ():
+        if job.namespace in deleted:
+            yield BlockedNextRun(
+                job=job.subject, ran_once=False, because=f"Namespace {job.namespace} is deleted"
+            )
 
 
 def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:

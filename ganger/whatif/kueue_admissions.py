@@ -87,6 +87,7 @@ class AdmissionComparison:
         self._submissions: dict[str, Submission] = {}
         self._last = turns
         self._differing_at_end: list[str] = []
+        self._reported = set(self._differing)
 
     @staticmethod
     def is_kueue_involved(changed: Fork, outcomes: Sequence[RequestOutcome]) -> bool:
@@ -123,17 +124,18 @@ class AdmissionComparison:
         """Run the model at the end of the forks, after they have repeated the later events of a record."""
         before = simulate_kueue_cycles(self._without)
         self._last = last = simulate_kueue_cycles(self._changed, self._written)
-        self._differing_at_end = [
-            key
-            for key in sorted(last.objects.workloads)
-            if key not in self._differing and (key in last.admitted) != (key in before.admitted)
-        ]
+        # A job that had no Workload at the time of the change has got one with another name since.
+        jobs = {self._turns.jobs.get(key) for key in self._differing}
+        self._reported.update(key for key, job in last.jobs.items() if job in jobs)
+        differing = (last.admitted.keys() ^ before.admitted.keys()) & last.objects.workloads.keys()
+        self._differing_at_end = sorted(differing - self._reported)
+        self._reported.update(self._differing_at_end)
 
     def judged_groups(self) -> set[str]:
         """Return the groups for which the model has the answer, whatever room the nodes have."""
         last = self._last
         waiting = last.objects.workloads.keys() - last.unknown.keys() - last.admitted.keys()
-        return {f"{POD_GROUP}/{key}" for key in (*waiting, *self._differing, *self._differing_at_end)}
+        return {f"{POD_GROUP}/{key}" for key in waiting | self._reported}
 
     def groups_with_due_admission(self) -> set[str]:
         """Return the groups that Kueue is about to admit. If it does so in both forks, they get no Pods."""
@@ -142,9 +144,8 @@ class AdmissionComparison:
     def jobs_still_without_quota(self) -> Iterator[Ref]:
         last = self._last
         for key, each in sorted(last.objects.workloads.items()):
-            is_out = each.finished or each.reservation or key in last.admitted
-            is_reported = key in self._differing or key in self._differing_at_end
-            if not (is_out or is_reported) and (ref := self._job_ref(key, last)) is not None:
+            is_out = each.finished or each.reservation or key in last.admitted or key in self._reported
+            if not is_out and (ref := self._job_ref(key, last)) is not None:
                 yield ref
 
     def workload_outcomes(self, *, complete: bool) -> Iterator[WorkloadOutcome]:

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.state.objects import POD_GROUP
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.whatif import WhatIf
 
 
 def would_all_jobs_start(jobs: Sequence[SubmittedJob]) -> bool | None:

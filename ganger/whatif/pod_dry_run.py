@@ -57,6 +57,7 @@ class AdmittedPods(NamedTuple):
 
     `is_changed` means that a webhook changes what the Pods request, or where they may run.
     `open_findings` name what ganger cannot evaluate in the Pods that came back.
+    `has_verdict` means that the server has refused a Pod, or accepted one of each role.
     """
 
     roles: Sequence[PodRole]
@@ -65,17 +66,20 @@ class AdmittedPods(NamedTuple):
     notes: tuple[str, ...] = ()
     is_changed: bool = False
     open_findings: Sequence[Finding] = ()
+    has_verdict: bool = False
 
 
 def admit_pods_in_dry_run(server: PodDryRun, case: Case, roles: Sequence[PodRole]) -> AdmittedPods:
     """Send the first Pod of each role. A role whose Pod gets no verdict keeps its template."""
     admitted, doubts, notes, is_changed = list(roles), list[str](), list[str](), False
+    unanswered = {role.name for role in roles if role.number}
     for index, role in enumerate(roles):
         if not role.number or role.template is None:
             continue
         answer = _send_without_absent_objects(server, case, _first_pod(case, role))
         pods = "its Pods" if len(roles) == 1 else f"its Pods of {role.name}"
         if not isinstance(answer, ServerRefusal):
+            unanswered.discard(role.name)
             admitted[index] = role._replace(template=(template := _template_from(answer, role)))
             doubts += unchecked_clauses(unchecked_fields_of_pod(template))
             if changed := list(_changed_fields(case, role.template, template)):
@@ -86,14 +90,15 @@ def admit_pods_in_dry_run(server: PodDryRun, case: Case, roles: Sequence[PodRole
         elif _is_left_to_own_checks(server, case, refusal := _parse_refusal(answer, case.now)):
             notes.append(f"The dry run of {pods} ended early, and only ganger checked them: {answer.message}")
         elif answer.is_verdict and _is_real_pod(case, role, refusal):
-            return AdmittedPods(roles, [_refusal_finding(case, role, pods, refusal)])
+            return AdmittedPods(roles, [_refusal_finding(case, role, pods, refusal)], has_verdict=True)
         else:
             doubts.append(f"the dry run of {pods} gave no verdict: {answer.message}")
     found = findings_of(_with_roles(case, admitted)) if is_changed else ()
     # One Pod with a webhook's sidecar may pass a ResourceQuota where all do not.
     over_quota = [each for each in found if each.needs_change and each.code in QuotaExceededCheck.codes]
     unknown = [each for each in found if each.leaves_placement_open]
-    return AdmittedPods(admitted, over_quota, next(iter(doubts), ""), tuple(notes), is_changed, unknown)
+    doubt = next(iter(doubts), "")
+    return AdmittedPods(admitted, over_quota, doubt, tuple(notes), is_changed, unknown, not unanswered)
 
 
 def _send_without_absent_objects(server: PodDryRun, case: Case, pod: Manifest) -> Manifest | ServerRefusal:

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.wording import first_few
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.whatif import WhatIf
 
 _UNRELATED_GROUPS: Final = frozenset(
     {"bitnami.com", "cert-manager.io", "external-secrets.io", "monitoring.coreos.com", "networking.istio.io"}

@@ -18,7 +18,7 @@ from ganger.domain.findings.phrase import Audience, Ref, join_phrases
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import Payload
+from ganger.domain.log.events import Payload, PodAdded
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
@@ -92,6 +92,7 @@ class Submission(NamedTuple):
     assumed: tuple[str, ...] = ()
     blocked: Case | None = None
     dry_run: AdmittedPods = AdmittedPods(())
+    created_pods: frozenset[str] = frozenset()
 
     @classmethod
     def skipped(cls, ref: Ref) -> "Submission":
@@ -112,9 +113,10 @@ class Submission(NamedTuple):
             else case_in_fork(fork, self.ref)
         )
 
-    def _placement_result(self, case: Case, complete: bool) -> tuple[bool, Sequence[Finding]]:
+    def _placement_result(self, fork: Fork, case: Case, complete: bool) -> tuple[bool, Sequence[Finding]]:
         """Return whether the Pods that the job needs have nodes, and the findings that still apply."""
-        placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
+        placed = {pod.key for pod in case.job.pods if pod.bound_to is not None and pod.phase != "Failed"}
+        placed |= self.created_pods & fork.requests.started_stand_ins  # a record can have removed them since
         # Room can have come with time. But a fork also places the Pods of a scheduler that does not run.
         lasting = [
             each
@@ -122,7 +124,7 @@ class Submission(NamedTuple):
             if not (each.needs_change or each.code == Code.SCHEDULING_NODE_COMING)
             or each.code == Code.SCHEDULING_NO_SCHEDULER
         ]
-        if placed >= min(self.needed, case.job.needed or self.needed):
+        if len(placed) >= min(self.needed, case.job.needed or self.needed):
             return True, [*lasting, *findings_of_simulated_placement(case), *findings_of_disks_in_use(case)]
         found = findings_of(case) if complete and case.job.pods else ()
         stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
@@ -144,7 +146,7 @@ class Submission(NamedTuple):
         """
         case = None if self.is_blocked_before_scheduling else self.case_for_fork(fork)
         is_placed, findings = (
-            (False, self.findings) if case is None else self._placement_result(case, complete)
+            (False, self.findings) if case is None else self._placement_result(fork, case, complete)
         )
         findings, more = adjust_for_extender(at, findings) if (at := case or self.blocked) else (findings, "")
         audience = Audience(self.ref.namespace)
@@ -298,6 +300,7 @@ def submit_job(
         not_judged=_describe_doubts(case, written or {}, (created.doubt, admitted.doubt, *unchecked)),
         blocked=created.blocked,
         dry_run=admitted,
+        created_pods=frozenset(each.key for each in created.events if isinstance(each, PodAdded)),
     )
 
 

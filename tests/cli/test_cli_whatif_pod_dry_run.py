@@ -179,6 +179,26 @@ def test_job_is_judged_by_the_pod_that_comes_back(ask, manifests, code, said):
     assert (result.code, said in result.unwrapped) == (code, True), result
 
 
+def test_policy_that_refuses_another_job_is_named_unless_a_dry_run_decides(ask, ganger, plane):
+    server, config = plane
+    jobs, events = "/apis/batch/v1/namespaces/default/jobs", "/api/v1/namespaces/default/events"
+    refused = job(image="app") | {"metadata": {"name": "old"}}
+    refusal = server.client.post("/api/v1/namespaces/default/pods", json=first_pod(refused)).json()["message"]
+    metadata = server.client.post(jobs, json=refused).json()["metadata"]
+    about = {"apiVersion": "batch/v1", "kind": "Job", "namespace": "default", "name": "old"}
+    said = {"type": "Warning", "reason": "FailedCreate", "message": f"Error creating: {refusal}"}
+    event = manifest("v1", "Event", "old.1", involvedObject=about | {"uid": metadata["uid"]}, **said)
+    server.post(events, event | {"lastTimestamp": metadata["creationTimestamp"]})
+    try:
+        unsent = ganger("whatif", "-f", "-", "--kubeconfig", str(config), stdin=yaml.safe_dump(job()))
+        assert "ValidatingAdmissionPolicy registry is refusing Job old" in unsent.unwrapped, unsent
+        sent = ask(job())
+        assert (sent.code, "is refusing" in sent.unwrapped) == (0, False), sent
+    finally:
+        server.client.delete(f"{jobs}/old", params={"propagationPolicy": "Background"})
+        server.client.delete(f"{events}/old.1")
+
+
 def test_without_the_right_to_create_pods_the_verdict_stays_and_one_line_says_so(ask):
     result = ask(job("pool"), user="reader")
     assert result.code == 0, result

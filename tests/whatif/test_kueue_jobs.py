@@ -83,6 +83,9 @@ class Record(Advising):
         self.at(end, one.pod("Succeeded"), one.completed())
         self.at(end, *([one.admitted("Finished")] if one.queue else []))
 
+    def remove(self, one, second):
+        self.at(second, one.completed(), one.pod("Succeeded"), one.admitted("Finished"), change="DELETED")
+
     def applying(self, *manifests):
         return whatif(self.cluster, lambda fork: apply_to_fork(fork, manifests), at=self._begin)
 
@@ -125,8 +128,7 @@ def test_job_that_succeeds_later_in_the_record_is_not_still_waiting(sqlite_store
     record.at(10, cluster_queue(4))
     record.run(TRAIN, 10, 20)
     if is_removed:
-        record.at(30, TRAIN.completed(), TRAIN.pod("Succeeded"), change="DELETED")
-        record.at(30, TRAIN.admitted("Finished"), change="DELETED")
+        record.remove(TRAIN, 30)
     answer = record.applying(SECOND_NODE)
     assert list(still_waiting(answer)) == ["Job/default/lost"]
     assert "Kueue is simulated only at the time of the change" in render_whatif(answer).plain
@@ -156,10 +158,13 @@ def test_change_that_would_admit_a_later_job_is_not_called_harmless(sqlite_store
     assert list(still_waiting(answer)) == ["Job/default/lost"]
 
 
-def test_job_that_the_change_admits_earlier_does_not_run_again_as_recorded(sqlite_store):
+@pytest.mark.parametrize("is_removed", [False, True], ids=["kept", "removed by its TTL"])
+def test_job_that_the_change_admits_earlier_does_not_run_again_as_recorded(sqlite_store, is_removed):
     record = Record(sqlite_store, *kueue(0), *TRAIN.waiting())
     record.at(10, cluster_queue(4))
     record.run(TRAIN, 10, 40)
+    if is_removed:
+        record.remove(TRAIN, 50)
     answer = record.applying(cluster_queue(4))
     assert [(each.reserved, each.fits) for each in answer.admissions] == [(True, True)]
     (train,) = answer.differences
@@ -177,7 +182,7 @@ def test_later_status_of_a_cluster_queue_does_not_undo_its_change(sqlite_store):
 def test_answer_says_that_a_later_edit_replaces_the_change(sqlite_store):
     record = Record(sqlite_store, *kueue(0))
     record.at(5, cluster_queue(2))
-    note = f"The log has an edit of ClusterQueue/birch at {_time(5)}, which replaces the change"
+    note = f"The log edits or deletes ClusterQueue/birch at {_time(5)}, which ends its change"
     assert note in record.applying(cluster_queue(4)).assumed
     assert note not in record.applying(SECOND_NODE).assumed
 
@@ -198,3 +203,13 @@ def test_job_that_fits_alone_but_loses_the_quota_to_others_has_that_cause(sqlite
     assert still_waiting(record.applying(SECOND_NODE)) == {
         "Job/default/c": "it waits its turn: other Workloads compete for the free quota"
     }
+
+
+def test_job_that_gets_its_workload_after_the_change_is_reported_once(sqlite_store):
+    record = Record(sqlite_store, *kueue(0), TRAIN.job(suspend=True))
+    record.at(1, *TRAIN.waiting())
+    answer = record.applying(cluster_queue(4))
+    assert [(each.job, each.fits) for each in answer.admissions] == [("Job/default/train", True)]
+    record.run(TRAIN, 10, 20)
+    outcomes = [each.changed for each in record.applying(cluster_queue(4)).differences if each.changed]
+    assert sum(len(each.nodes) for each in outcomes) == 1

@@ -19,9 +19,10 @@ from ganger.store.errors import StreamNotEmpty
 from ganger.store.tables import origins
 from ganger.store.verify import verify_log
 from ganger.testing.manifests import configuration
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.forking.outcomes import EntityOutcome, Victim
-from ganger.whatif.whatif import WhatIf, whatif
+from ganger.whatif.whatif import whatif
 from ganger.why.question import why
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster

@@ -120,7 +120,7 @@ ADMISSION_POLICIES: Final = (
     ADMISSION_POLICY,
     ADMISSION_POLICY_BINDING,
 )
-"""Only their changes are of use, so only a record has them. Not every cluster serves them."""
+"""Their rules are not evaluated, so only a record has them. Not every cluster serves them."""
 
 POLICY_KINDS: Final = (
     RESOURCE_QUOTA,

@@ -16,8 +16,8 @@ from ganger.cli.text.whatif import (
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.whatif.affected_jobs import JobDifference, largest_shift_first
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.overall_result import effects_on_other_jobs
-from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import (
     describe_job_state,

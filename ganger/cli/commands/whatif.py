@@ -124,9 +124,9 @@ def command(
     until nothing more happens. Later requests in the log are repeated in both copies. The cluster does not
     change. -f applies manifests; for each job among them, ganger says whether the job would start.
 
-    Exit code 0: no job is affected; 1: a job is affected; 2: damage in the log has stopped the simulation.
-    With --require-start, 0: all submitted jobs would start; 1: a job would not start; 2: ganger cannot tell,
-    or found no job.
+    Exit code 0: no job is affected; 1: a job is affected; 2: no affected job was found before the deadline,
+    or before damage in the log. With --require-start, 0: all submitted jobs would start; 1: a job would not
+    start; 2: ganger cannot tell, or found no job.
     """
     from ganger.cli.text.whatif import NO_JOB_MESSAGE, render_whatif
 
@@ -165,7 +165,7 @@ def command(
         return {True: 0, False: 1, None: 2}[would_all_jobs_start(result.submitted)]
     if not result.same:
         return 1
-    return 2 if result.damaged_at else 0
+    return 0 if result.complete and not result.next_runs_cut_off else 2
 
 
 def _manifests_to_apply(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:

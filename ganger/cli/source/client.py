@@ -41,7 +41,7 @@ from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
 from ganger.store.chain import StoredEvent
-from ganger.whatif.whatif import WhatIf
+from ganger.whatif.answer import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import with_headline
 from ganger.why.operations.items import Changes, SearchProgress

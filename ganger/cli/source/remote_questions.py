@@ -16,8 +16,8 @@ from ganger.questions.named_objects import Purpose, ResolvedName
 from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.report.totals import GroupBy, Report
+from ganger.whatif.answer import WhatIf, mark_uncertain_starts_unknown
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
-from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
 from ganger.why.answer.explanation import Explanation
 from ganger.why.operations.items import Changes, SearchProgress
 from ganger.why.story.items import StoryPage

@@ -104,8 +104,10 @@ def _caveat_rows(jobs: Sequence[SubmittedJob]) -> Iterator[_Row]:
     for warning in dict.fromkeys(each for job in jobs for each in job.warnings):
         yield "Warning", _for_some(warning, [job for job in jobs if warning in job.warnings], jobs)
     yield from (("Assumed", sentence) for job in jobs for sentence in job.assumed)
-    findings = (each for job in jobs for each in job.findings)
-    yield from (("Not checked", each.summary) for each in findings if each.status is Effect.UNKNOWN)
+    for finding in (each for job in jobs for each in job.findings if each.status is Effect.UNKNOWN):
+        yield "Not checked", finding.summary
+        if finding.said is not None:
+            yield "Not checked", f"{finding.said.by} says: {finding.said.message}"
 
 
 def _remedy_rows(jobs: Sequence[SubmittedJob], width: int) -> Iterator[_Row]:

@@ -23,6 +23,7 @@ from ganger.whatif.affected_jobs import (
     largest_shift_first,
     notable_shift_us,
 )
+from ganger.whatif.answer import ComparedWithLog, WhatIf
 from ganger.whatif.drain import DrainOutcome, TaintEviction
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
 from ganger.whatif.gangs_below_minimum import BelowMinimum
@@ -30,7 +31,6 @@ from ganger.whatif.gated_gangs import HeldOutcome
 from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.overall_result import effects_on_other_jobs, kueue_outcome_of
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.whatif import ComparedWithLog, WhatIf
 
 NO_JOB_MESSAGE = "Cannot tell whether a job would start: no job was found among the manifests of -f"
 

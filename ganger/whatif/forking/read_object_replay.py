@@ -27,7 +27,7 @@ class ReadObjectReplayer:
             for key, each in stored.items()
         }
         self.first_edits: dict[str, int] = {}
-        """When the record first edits an object, by subject. Its version then replaces that of the fork."""
+        """When the record first edits or deletes an object, by subject. That replaces the fork's version."""
 
     def events_for(
         self, state: State, change: ev.ObjectObserved | ev.ObjectGone, at: int
@@ -36,6 +36,7 @@ class ReadObjectReplayer:
         existing = state.read_objects.get(change.kind, {}).get(change.key)
         previous = self._recorded.pop((change.kind, change.key), None)
         if isinstance(change, ev.ObjectGone):
+            self.first_edits.setdefault(ev.subject_of_read_object(change), at)
             return [] if existing is None else [change]
         if change.kind in (KUBE_EVENT.name, POD_STATUS.name):
             return []

@@ -133,6 +133,8 @@ class PodReplayer:
         self._plans: list[tuple[int, int, ReplayedPod]] = []
         self._order = count()
         self._simulated = SimulatedPods(fork)
+        self.stand_ins: list[ReplayedPod] = []
+        """The Pods that the fork has created for a job, and that end like recorded Pods."""
         fork.listen(self._reschedule_changed_pods)
 
     def pods_with_key(self, key: str) -> list[ReplayedPod]:
@@ -164,6 +166,7 @@ class PodReplayer:
             return None
         made = ReplayedPod(pod.key, pod.uid, pod.manifest, life, life, self._simulated.started.get(pod.key))
         self._named[pod.key].insert(0, made)
+        self.stand_ins.append(made)
         return made
 
     def _read_life(self, key: str, after: int, stored: Pod | None = None) -> PodLife:
@@ -264,6 +267,10 @@ class RecordReplayer(RequestReplayer):
     @property
     def pods_with_unknown_run_time(self) -> list[str]:
         return self._pods.pods_with_unknown_run_time()
+
+    @property
+    def started_stand_ins(self) -> set[str]:
+        return {each.key for each in self._pods.stand_ins if each.started is not None}
 
     @property
     def first_edits(self) -> Mapping[str, int]:

@@ -27,6 +27,7 @@ from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.store.chain import StoredEvent
+from ganger.store.errors import DamagedEvent
 from ganger.store.log import EventLog
 from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch
@@ -43,13 +44,14 @@ class RequestReplayer:
     """Replays in a fork the user requests that the parent cluster logged later, up to position `until`.
 
     `made` has the log positions of the replayed requests. Impossible ones, such as an edit of a deleted
-    object, are skipped.
+    object, are skipped. The requests end at a damaged event, which then is in `damage`.
     """
 
     def __init__(self, parent: Cluster, fork: Cluster, until: int) -> None:
         self._fork = fork
         self._events = _request_events(parent.log, fork.position, until)
-        self._next = next(self._events, None)
+        self.damage: DamagedEvent | None = None
+        self._next = self._read_next_request()
         self.made: set[int] = set()
 
     @property
@@ -68,20 +70,32 @@ class RequestReplayer:
         return []
 
     @property
+    def started_stand_ins(self) -> set[str]:
+        """The keys of the simulated Pods that got a node, and stand in for Pods of a record."""
+        return set()
+
+    @property
     def first_edits(self) -> Mapping[str, int]:
-        """When the log has first edited each job, quota or queue of a real cluster, by subject."""
+        """When the log has first edited or deleted each job, quota or queue of a real cluster, by subject."""
         return {}
 
     def replay_next(self) -> None:
         stored = self._next
         if stored is None:
             return
-        self._next = next(self._events, None)
+        self._next = self._read_next_request()
         batch = self._fork.new_batch()
         if self._replay_event(batch, EVENT_READER.decode_event(stored.type, stored.line)):
             self.made.add(stored.position)
         if batch.payloads:
             self._fork.append(batch.payloads, actor=decode_line(stored.line).actor)
+
+    def _read_next_request(self) -> StoredEvent | None:
+        try:
+            return next(self._events, None)
+        except DamagedEvent as damage:
+            self.damage = damage
+            return None
 
     def _replay_event(self, batch: Batch, event: ev.Event) -> bool:
         if self._is_implied_configuration(event):

@@ -1,5 +1,6 @@
 """The Pods that ganger has created for jobs in a fork. A record may create them later, too."""
 
+from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -17,26 +18,32 @@ class SimulatedPods:
 
     def __init__(self, fork: Cluster) -> None:
         self._fork = fork
-        self._unmatched: dict[str, list[str]] = {}
-        """The keys of Pods, by the key of their group or else the uid of their controller."""
+        self._by_parent: dict[str, deque[str]] = {}
+        """The keys of the Pods, both by the key of their group and by the uid of their controller."""
+        self._unmatched: set[str] = set()
         self.started: dict[str, int] = {}
         """When the fork has bound each Pod, by key."""
         fork.listen(self._note_events)
 
     def pop_pod_like(self, recorded: ev.PodAdded) -> Pod | None:
         """Return a simulated Pod of the same group or controller, each only once; None if none is left."""
-        keys = self._unmatched.get(_group_or_controller(recorded), []) if self._unmatched else []
-        while keys:
-            if (pod := self._fork.state.pods.get(keys.pop(0))) is not None:
-                return pod
+        for parent in _group_and_controller(recorded) if self._unmatched else ():
+            keys = self._by_parent.get(parent)
+            while keys:
+                key = keys.popleft()
+                if key in self._unmatched and key in self._fork.state.pods:
+                    self._unmatched.remove(key)
+                    return self._fork.state.pods[key]
         return None
 
     def _note_events(self, state: State, events: Iterable[ev.Event]) -> None:
         for event in events:
             match event.payload:
                 case ev.PodAdded() as added if MADE_FOR_ROLE.encode() in bytes(added.object):
-                    self._unmatched.setdefault(_group_or_controller(added), []).append(added.key)
-                case ev.PodBound() | ev.PodPlaced() as bound if self._unmatched:
+                    self._unmatched.add(added.key)
+                    for parent in _group_and_controller(added):
+                        self._by_parent.setdefault(parent, deque()).append(added.key)
+                case ev.PodBound() | ev.PodPlaced() as bound if bound.pod in self._unmatched:
                     self.started[bound.pod] = event.at
                 case _:
                     pass
@@ -47,5 +54,6 @@ def controller_uid_or(pod: Mapping[str, Any], default: str) -> str:
     return next((each["uid"] for each in owners if each.get("controller") and each.get("uid")), default)
 
 
-def _group_or_controller(added: ev.PodAdded) -> str:
-    return added.group or controller_uid_or(msgspec.json.decode(added.object), added.key)
+def _group_and_controller(added: ev.PodAdded) -> list[str]:
+    controller = controller_uid_or(msgspec.json.decode(added.object), "")
+    return [each for each in (added.group, controller) if each]

@@ -8,7 +8,10 @@ from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.jobs.readers.job_set import FOLLOWERS, is_follower_pod_refusal
+from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.read_kinds.policies import (
+    ADMISSION_POLICY,
+    ADMISSION_POLICY_BINDING,
     WEBHOOK_CONFIGURATIONS,
 )
 from ganger.why.case.case import Case
@@ -29,19 +32,15 @@ class RefusedByWebhookCheck(CreationCheck):
     - `creation.webhookFailed`: The API server could not call an admission webhook.
     - `creation.webhookDenied`: An admission webhook denied the Pod.
     - `creation.policyDenied`: A ValidatingAdmissionPolicy denied the Pod.
+
+    A refusal is over once its webhook, policy or binding is deleted.
+    In `whatif`, these codes have the status `unknown` if only another job in the namespace is refused.
     """
 
     codes = (Code.CREATION_WEBHOOK_FAILED, Code.CREATION_WEBHOOK_DENIED, Code.CREATION_POLICY_DENIED)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (refusal := self.reported_refusal(case)) is None:
-            return
-        if refusal.code == Code.CREATION_POLICY_DENIED:
-            policy = Ref("ValidatingAdmissionPolicy", "", refusal.name)
-            objection = Objection(
-                ((policy, " denies them"),), (resubmit_remedy(case, "as the policy demands"),)
-            )
-            yield creation_refused_finding(case, refusal.code, None, [objection], refusal)
             return
         if is_follower_pod_refusal(refusal.said.message):
             if case.forked_at is None:
@@ -52,14 +51,30 @@ class RefusedByWebhookCheck(CreationCheck):
                     clauses=((FOLLOWERS,),),
                     results_from=(Stage.SCHEDULING,),
                 )
-            return
-        found = next(_webhooks_with_name(case, refusal.name), None)
-        if found is None and all(map(case.has_read_kind, WEBHOOK_CONFIGURATIONS)):
+        elif is_refuser_gone(case, refusal):
             yield from awaits_controller_retry_findings(case, refusal)
         else:
-            yield creation_refused_finding(
-                case, refusal.code, None, [_webhook_objection(case, refusal, *found or (None, {}))], refusal
-            )
+            yield creation_refused_finding(case, refusal.code, None, [_objection(case, refusal)], refusal)
+
+
+def is_refuser_gone(case: Case, refusal: CreationRefusal) -> bool:
+    """Return True if the webhook, policy or binding that a refusal names is known not to exist."""
+    if refusal.code != Code.CREATION_POLICY_DENIED:
+        exists = any(_webhooks_with_name(case, refusal.name))
+        return not exists and all(map(case.has_read_kind, WEBHOOK_CONFIGURATIONS))
+    named = ((ADMISSION_POLICY, refusal.name), (ADMISSION_POLICY_BINDING, refusal.words.get("binding")))
+    return any(
+        name and case.has_read_kind(kind) and find_manifest(case.state, kind, name) is None
+        for kind, name in named
+    )
+
+
+def _objection(case: Case, refusal: CreationRefusal) -> Objection:
+    if refusal.code == Code.CREATION_POLICY_DENIED:
+        policy = Ref(ADMISSION_POLICY.kind.name, "", refusal.name)
+        return Objection(((policy, " denies them"),), (resubmit_remedy(case, "as the policy demands"),))
+    configuration, webhook = next(_webhooks_with_name(case, refusal.name), (None, {}))
+    return _webhook_objection(case, refusal, configuration, webhook)
 
 
 def _webhooks_with_name(case: Case, name: str) -> Iterator[tuple[Ref, dict[str, Any]]]:

@@ -1,0 +1,103 @@
+"""The admission policies and webhooks that are refusing other jobs in the namespace of a submitted job.
+
+ganger cannot evaluate their rules, so the verdict on the submitted job stays. Only a dry run can decide.
+"""
+
+from collections.abc import Container, Iterable, Iterator
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Audience, Phrase, Ref
+from ganger.domain.findings.shown import render_finding
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import count_noun
+from ganger.domain.workloads.creation.refusals import CreationRefusal, refusal_in_status
+from ganger.domain.workloads.read_kinds.policies import ADMISSION_POLICY
+from ganger.history.lookup.jobs import top_owner_of
+from ganger.history.refusals.by_api_server import jobs_in_state
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.kueue_cycles import case_in_fork
+from ganger.whatif.submissions import Submission
+from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
+from ganger.why.case.case import NO_JOB, Case
+from ganger.why.checks.creation.webhooks import RefusedByWebhookCheck, is_refuser_gone
+
+_MAX_EVENT_AGE_US: Final = 30 * 60 * SECOND
+"""A controller tries again after at most 1,000 seconds. Source: client-go, default_rate_limiters.go."""
+
+
+class _RefusedJob(NamedTuple):
+    job: Ref
+    refusal: CreationRefusal
+
+
+class NamespaceRefusals:
+    """The refusals in `namespaces` that outlast the change. The forks must not have run yet."""
+
+    def __init__(self, without: Fork, changed: Fork, namespaces: Container[str]) -> None:
+        logged = Case(without.cluster, without.state, without.clock.now(), NO_JOB)
+        with_change = case_in_fork(changed, NO_JOB)
+        self._refused = [
+            each
+            for each in _refused_jobs(logged, namespaces)
+            if not is_refuser_gone(with_change, each.refusal)
+        ]
+
+    def add_to_undecided(
+        self, jobs: Iterable[SubmittedJob], submissions: Iterable[Submission], dry_run: DryRun
+    ) -> Iterator[SubmittedJob]:
+        """Yield all `jobs`. Those whose Pods the API server has judged in a dry run stay as they are."""
+        decided = {each.ref.subject for each in submissions if each.dry_run.has_verdict}
+        decided.update(each for each in dry_run.accepted if Ref.parse(each).kind == POD.name)
+        for job in jobs:
+            yield job if job.subject in decided else self._with_findings(job)
+
+    def _with_findings(self, job: SubmittedJob) -> SubmittedJob:
+        """Return `job` with a finding for each policy or webhook that is refusing other jobs."""
+        known = {each.said.message for each in job.findings if each.said}
+        by_refuser: dict[tuple[str, str], list[_RefusedJob]] = {}
+        for each in self._refused:
+            if each.job.namespace == job.namespace and each.refusal.said.message not in known:
+                by_refuser.setdefault((each.refusal.code, each.refusal.name), []).append(each)
+        audience = Audience.for_tenant(job.namespace)
+        found = (render_finding(_finding_of(refused), audience) for refused in by_refuser.values())
+        return replace(job, findings=(*job.findings, *found))
+
+
+def _refused_jobs(logged: Case, namespaces: Container[str]) -> Iterator[_RefusedJob]:
+    reported = (ref for ref in map(Ref.parse, jobs_in_state(logged.state)) if ref.namespace in namespaces)
+    for job in sorted({top_owner_of(logged.cluster, logged.state, each) for each in reported}):
+        if (refusal := _standing_refusal(logged.for_other_job(job))) is not None:
+            yield _RefusedJob(job, refusal)
+
+
+def _standing_refusal(case: Case) -> CreationRefusal | None:
+    """Return the refusal by which `why` says that a policy or webhook blocks a job, unless it is old."""
+    check = RefusedByWebhookCheck()
+    refusal = check.reported_refusal(case)
+    if refusal is None or not any(each.status is Effect.BLOCKS for each in check.run(case)):
+        return None
+    in_statuses = filter(None, (refusal_in_status(part.facts) for part in case.job.parts))
+    is_in_status = any(each.name == refusal.name for each in in_statuses)
+    return refusal if is_in_status or case.now - refusal.said.last <= _MAX_EVENT_AGE_US else None
+
+
+def _finding_of(refused: list[_RefusedJob]) -> Finding:
+    (job, refusal), *others = refused
+    refuser: Phrase = (f"the webhook {refusal.name}",)
+    if refusal.code == Code.CREATION_POLICY_DENIED:
+        refuser = (Ref(ADMISSION_POLICY.kind.name, "", refusal.name),)
+    is_down = refusal.code == Code.CREATION_WEBHOOK_FAILED
+    does, may_do = ("failing for", "fail for") if is_down else ("refusing", "refuse")
+    more = f" and {count_noun(len(others), 'more job')}" if others else ""
+    return Finding(
+        code=refusal.code,
+        status=Effect.UNKNOWN,
+        summary=(*refuser, f" is {does} ", job, f"{more}, and may {may_do} this job too"),
+        clauses=(),
+        said=refusal.said,
+    )

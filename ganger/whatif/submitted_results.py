@@ -1,0 +1,96 @@
+"""The results of the submitted jobs at the end of a simulation, with their doubts and remedies."""
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import zip_longest
+from typing import Final
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shown import ShownFinding
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
+from ganger.whatif.forking.forks import (
+    Fork,
+)
+from ganger.whatif.kueue_cycles import with_case_before_change
+from ganger.whatif.submissions import Submission
+from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
+from ganger.worker.batch import RequestOutcome
+
+_MOST_SEARCHES: Final = 5
+"""Remedies are searched for only so many submitted jobs."""
+
+
+def submission_result(
+    submission: Submission, changed: Fork, job_of: Mapping[str, str], *, complete: bool
+) -> SubmittedJob:
+    job = submission.final_result(changed, complete=complete)
+    case = submission.case_for_fork(changed)
+    view = JobView(submission.ref) if case is None else case.job
+    entities = {each.subject for each in view.groups}
+    entities.update(f"{POD_GROUP.name}/{pod.group}" if pod.group else pod.subject for pod in view.pods)
+    root = None if case is None or case.record is None else root_group_of(case.state, case.record)
+    return replace(
+        job,
+        listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})),
+        root_group=UNSET if root is None else root.subject,
+    )
+
+
+def with_warnings_and_doubts(
+    jobs: Iterable[SubmittedJob],
+    outcomes: Sequence[RequestOutcome],
+    dry_run: DryRun,
+    doubts: Mapping[str, str],
+) -> list[SubmittedJob]:
+    jobs = (
+        replace(job, starts=None, not_judged=doubts[job.namespace])
+        if job.starts and job.namespace in doubts
+        else job
+        for job in jobs
+    )
+    warnings = {f"{each.kind.name}/{each.key}": each.warnings for each in outcomes}
+    return [
+        replace(job, warnings=(*warnings.get(job.subject, ()), *job.warnings)).with_dry_run(dry_run)
+        for job in jobs
+    ]
+
+
+def add_remedies_to_blocked_jobs(
+    jobs: Sequence[SubmittedJob],
+    submissions: Sequence[Submission],
+    forks: Sequence[Fork],
+    outcomes: Sequence[RequestOutcome],
+    late: Callable[[], bool],
+) -> Iterator[SubmittedJob]:
+    """Yield all submitted jobs, adding remedies to the first few that would not start."""
+    without, changed = forks
+    changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
+    applied, searches = {Ref.parse(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
+    refined: dict[Hashable, tuple[ShownFinding, ...]] = {}
+    for job, submission in zip_longest(jobs, submissions):  # the unknown jobs come last, and have no answer
+        if job.starts is not False or job.would_help or (case := submission.case_for_fork(changed)) is None:
+            yield job
+        elif searches >= _MOST_SEARCHES or late():
+            findings = refined.get(_same_findings_key(job), job.findings)
+            yield replace(job, findings=findings, would_help_cut_off=True)
+        else:
+            from ganger.whatif.submitted_remedies import with_remedies
+
+            searches += 1
+            key = _same_findings_key(job)
+            case = with_case_before_change(without, case)
+            job = with_remedies(job, case, before=without.state, applied=applied, late=late)
+            refined[key] = job.findings
+            if submission.dry_run.is_changed:  # a changed template was tested without that webhook
+                job = replace(
+                    job, would_help=tuple(one for one in job.would_help if job.subject not in one.subjects)
+                )
+            yield job
+
+
+def _same_findings_key(job: SubmittedJob) -> Hashable:
+    """Return a key that the jobs of one gang or tree share if the same was found for them."""
+    return job.root_group or job.subject, tuple(each.text for each in job.findings)
