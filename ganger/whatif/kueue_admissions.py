@@ -197,7 +197,8 @@ class AdmissionComparison:
         job = case_in_fork(self._changed, turns.jobs[key]).job if key in turns.jobs else None
         facts = job.parts[0].facts if job and job.parts else None
         job_roles = {role.name.lower(): role for role in (facts.roles if facts else ()) if role.template}
-        is_gated = key not in turns.evicted and bool(_member_pods(self._changed.state, key))
+        has_pods = any(pod.deletion is None for pod in _member_pods(self._changed.state, key))
+        is_gated = has_pods and key not in turns.evicted
         roles = [
             job_roles[name]._replace(name=name, number=count)
             if name in job_roles

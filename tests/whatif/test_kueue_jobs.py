@@ -213,3 +213,13 @@ def test_job_that_gets_its_workload_after_the_change_is_reported_once(sqlite_sto
     record.run(TRAIN, 10, 20)
     outcomes = [each.changed for each in record.applying(cluster_queue(4)).differences if each.changed]
     assert sum(len(each.nodes) for each in outcomes) == 1
+
+
+def test_evicted_job_gets_new_pods_although_its_old_pods_are_still_terminating(sqlite_store):
+    old = TRAIN.pod("Running")
+    old["metadata"] |= {"deletionTimestamp": _time(30), "deletionGracePeriodSeconds": 30}
+    record = Record(sqlite_store, *kueue(0), *TRAIN.waiting(), old)
+    record.at(5, old, change="DELETED")
+    assert [(each.reserved, each.fits) for each in record.applying(cluster_queue(4)).admissions] == [
+        (True, True)
+    ]
