@@ -1,5 +1,6 @@
 """`ganger schedule` leaves room for the pending Pods of DaemonSets, which another scheduler binds."""
 
+import json
 from io import BytesIO
 
 import pytest
@@ -7,6 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from ganger.cli.main import run
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
@@ -253,3 +255,31 @@ def test_log_replays_also_after_redaction(blocked):
     for log in (blocked.log, EventLog(blocked.log.store, "shared")):
         result = replay(StoredLog(log))
         assert (result.same, result.attempts) == (True, 1)
+
+
+def why_in_dump(folder, capsys, *items):
+    dump = folder / "dump.json"
+    dump.write_text(
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n", 4), daemon(), *items]})
+    )
+    assert run(["why", "pod/large", "-f", str(dump)]) == 1
+    return " ".join(capsys.readouterr().out.split())
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "gpus", "is_named"), [("ganger", 4, True), ("ganger", 3, False), (OTHER, 4, False)]
+)
+def test_dump_names_the_pod_only_if_it_blocks_a_job_of_ganger(tmp_path, capsys, scheduler, gpus, is_named):
+    large = refused(sized(pod("large", scheduler=scheduler), gpus), "1 Insufficient nvidia.com/gpu")
+    answer = why_in_dump(tmp_path, capsys, large)
+    assert ("reserved for Pod default/agent" in answer) is is_named
+    assert ("cannot start" in answer) is is_named
+
+
+def test_job_in_a_dump_waits_if_it_fits_beside_the_pod_once_another_job_has_ended(tmp_path, capsys):
+    running = sized(pod("runs", on="n", phase="Running"), 1, restartPolicy="Never")
+    answer = why_in_dump(
+        tmp_path, capsys, running, refused(sized(pod("large"), 3), "1 Insufficient nvidia.com/gpu")
+    )
+    assert "reserved for Pod default/agent" in answer
+    assert "cannot start" not in answer

@@ -99,9 +99,14 @@ def test_room_is_left_for_a_daemon_set_while_its_scheduler_is_paused_in_a_rollou
             wait_for_agents(cluster, cpu=6, bound=False)
             cluster.create(*gang("large", 92))
             assert nodes_after_decision(cluster, "large") == {None}
+            agents = [each["metadata"]["name"] for each in named(cluster.objects("Pod"), "agent")]
+            assert (
+                run(["why", "podgroup/large", "--kubeconfig", str(cluster.folder / "admin.kubeconfig")]) == 1
+            )
+            live_answer = capsys.readouterr().out
             assert run(["--store", store, "why", "podgroup/large"]) == 1
             answer = capsys.readouterr().out
-            assert all(each["metadata"]["name"] in answer for each in named(cluster.objects("Pod"), "agent"))
+            assert all(name in answer and name in live_answer for name in agents)
             assert "add 2 nodes with 98 cpu" in answer
             assert "can take the room first" not in answer
             cluster.create(*gang("fitting", 90))

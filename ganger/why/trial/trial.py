@@ -29,6 +29,8 @@ from ganger.domain.state.objects import Pod, starting_or_ending_pod_keys
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.daemon_pods import daemon_wait_events
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -207,7 +209,9 @@ class Trial:
 
     def with_published_policy(self, scheduler: str) -> "Trial":
         """Return a fork that schedules by the policy which the Lease of `scheduler` names."""
-        return self.fork().apply_events(published_policy_events(self.state, scheduler))
+        if events := published_policy_events(self.state, scheduler):
+            events += daemon_wait_events(self.state, OwnerLookup.for_cluster(self.cluster), scheduler)
+        return self.fork().apply_events(events)
 
     def _run_controllers(self, *kinds: "type[Controller]", about: Sequence[Payload] = ()) -> None:
         from ganger.worker.controllers.manager import ControllerManager

@@ -30,6 +30,7 @@ from ganger.why.checks.common.program_logs import (
     time_without_progress_us,
 )
 from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
+from ganger.why.checks.scheduling.daemon_set_pods import daemon_pods_in_the_way
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 
 
@@ -64,7 +65,10 @@ class FitsOrCannotTellCheck(Check):
         elif unit.scheduling_state is SchedulingState.FITS:
             is_led = case.state.policy is None and unit.group is not None and unit.group.followers
             is_untried = is_led or (case.job.missing and unit.reported.awaits_members)
-            if not (is_untried or unit.reported.mentions_ganger_only_rule or is_blocked_by_gang_queue(case)):
+            has_rule_of_ganger = unit.reported.mentions_ganger_only_rule or case.cached(
+                daemon_pods_in_the_way
+            )
+            if not (is_untried or has_rule_of_ganger or is_blocked_by_gang_queue(case)):
                 yield _fits_but_unbound_finding(case, unit)
         elif (
             unit.scheduling_state is SchedulingState.UNKNOWN and unit.dry_run.unread_input_reason is not None

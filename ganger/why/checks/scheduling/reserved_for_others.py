@@ -6,6 +6,7 @@ from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoide
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Refusal
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.shortage_words import describe_nominated_pods
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
@@ -29,6 +30,7 @@ from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
+from ganger.why.checks.scheduling.daemon_set_pods import daemon_pods_in_the_way
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 
 UNLOGGED_HOLDS_MESSAGE = "the release of ganger that refused it did not log its reservations"
@@ -38,7 +40,7 @@ _NO_LIMIT = 2**31
 
 
 class ReservedForOthersCheck(Check):
-    """Nodes that the Pods could use are reserved for another gang.
+    """Nodes that the Pods could use are reserved for another gang, or for the pending Pod of a DaemonSet.
 
     The finding says if an `activeDeadlineSeconds` would let the job start now. Naming the other gang needs
     the store of `ganger schedule`. In a log from before reservations were logged, the status is `unknown`.
@@ -49,6 +51,7 @@ class ReservedForOthersCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if not (taken := case.cached(_blocking_reservations)):
+            yield from _daemon_pod_findings(case)
             yield from _reported_reservation_findings(case)
             yield from _unlogged_reservation_findings(case)
             return
@@ -110,6 +113,23 @@ def _unlogged_reservation_findings(case: Case) -> Iterator[Finding]:
             summary=("there is free capacity, but it may be reserved for another job",),
             clauses=((UNLOGGED_HOLDS_MESSAGE,),),
         )
+
+
+def _daemon_pod_findings(case: Case) -> Iterator[Finding]:
+    if case.unit is None or not (pods := case.cached(daemon_pods_in_the_way)):
+        return
+    where = first_few(compress_names(sorted({str(pod.nominated) for pod in pods})))
+    which = describe_nominated_pods((), [Ref.parse(pod.subject) for pod in pods])
+    yield Finding(
+        code=ReservedForOthersCheck.codes[0],
+        status=Effect.BLOCKS,
+        refusal=Refusal.BY_NODES,
+        summary=pods_summary_phrase(
+            case, len(case.job.pending), "does not fit beside a DaemonSet", "do not fit beside a DaemonSet"
+        ),
+        clauses=((f"capacity on {where} is reserved for ", *which),),
+        said=case.unit.reported.refusal_quote,
+    )
 
 
 def _reported_reservation_findings(case: Case) -> Iterator[Finding]:
