@@ -117,7 +117,7 @@ def extract_failed_conditions(pod: TrimmedPod, source: Source) -> list[dict[str,
         return []
     if conditions is None and pod.spec.node_name and not isinstance(source, dict):  # a watch skips them
         status = _decode_conditions(source).status
-        conditions = status and status.conditions
+        conditions = None if status is None else status.conditions
     failed = _failed_conditions_of_pod(conditions or (), phase)
     return [select_fields(msgspec.to_builtins(each), CONDITIONS) for each in failed]
 
