@@ -2,12 +2,14 @@
 
 import gzip
 import json
+import re
 
 import msgspec
 import pytest
 
 from ganger.domain.findings.phrase import Audience
 from ganger.why.question import why_job
+from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, new_job, owned
 from support.objects.queued_jobs import FIT, full_kai_queue, full_kueue_queue, full_volcano_queue
 from support.paths import DATA
@@ -179,6 +181,21 @@ def test_a_tenant_learns_only_that_the_controller_is_down():
         told = why_job(case.cluster, case.ref, sees=Audience.for_tenant("team").sees)
     assert told.findings[0].summary == "Kueue's controller does not run"
     assert not any(word in msgspec.json.encode(told) for word in (b"x9", b"OOM", b"memory limit"))
+
+
+@pytest.mark.parametrize(("cluster", "name"), [PROGRAMS[0], PROGRAMS[1], PROGRAMS[3]])
+def test_whatif_starts_no_job_while_its_controller_is_down(cluster, name, tmp_path, capsys, monkeypatch):
+    job = next(each for each in cluster() if each["metadata"]["name"] == "fit")
+    del job["metadata"]["uid"], job["status"]
+    empty = [each for each in cluster() if not re.search("fit|holder", each["metadata"]["name"])]
+    dump, manifest = tmp_path / "cluster.json", tmp_path / "job.json"
+    items = [*empty, *installed(name, crashes)]
+    dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    manifest.write_text(json.dumps(job))
+    ganger = Ganger(capsys, monkeypatch)
+    code, out, _ = ganger("whatif", "--from", str(dump), "-f", str(manifest), "--require-start")
+    assert code != 0, out
+    assert "does not run" in " ".join(out.split()), out
 
 
 def saved_binder_case(name):
