@@ -3,11 +3,12 @@
 import shlex
 from typing import NamedTuple
 
-from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.headline import main_detail_of
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.headline import main_detail_of, sort_headline_first
 from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref
 from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.why.case.case import Case
+from ganger.why.checks.registry import checks_of
 
 
 class Obstacle(NamedTuple):
@@ -66,9 +67,10 @@ def _new_obstacle_cache(_: Case) -> dict[Ref, Obstacle | None]:
 
 
 def _run_checks(case: Case) -> Obstacle | None:
-    from ganger.why.checks.reported_cause import with_reported_cause
-    from ganger.why.checks.runner import findings_of
-
-    findings = with_reported_cause(case, findings_of(case))
-    cause = next((each for each in findings if each.is_blocking), None)
+    """Run the checks of all stages. The runner cannot do that here, since it imports the callers."""
+    checks = [each for stage in Stage for each in checks_of(stage) if each.applies(case)]
+    findings = [found for each in checks if not each.is_last_resort for found in each.run(case)]
+    if not any(each.is_blocking for each in findings):
+        findings = [found for each in checks if each.is_last_resort for found in each.run(case)]
+    cause = next((each for each in sort_headline_first(findings) if each.is_blocking), None)
     return None if cause is None else Obstacle(case.ref, cause)
