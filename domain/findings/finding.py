@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from ganger.domain.findings.codes import BEFORE_NODES_CODES, NOT_READ, Code
+from ganger.domain.findings.codes import NOT_READ, Code, Trait, codes_with
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE, EndlessJobs
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -190,6 +190,9 @@ class Coded:
     code: str
     status: Effect
 
+    def has(self, trait: Trait) -> bool:
+        return self.code in codes_with(trait)
+
     @property
     def is_about_unread(self) -> bool:
         """Whether the finding only reports that some kinds of objects were not read."""
@@ -342,7 +345,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     @property
     def needs_test_of_waiting(self) -> bool:
         """Whether only a copy of the cluster can tell if the end of other jobs lifts this cause."""
-        lacks_quota = self.code in (*BEFORE_NODES_CODES, Code.QUEUE_NO_RECLAIM)
+        lacks_quota = self.has(Trait.LACKS_ROOM_BEFORE_NODES) or self.code == Code.QUEUE_NO_RECLAIM
         is_settled = self.never or self.is_unmodelled
         return self.needs_change and (self.refusal is not None or lacks_quota) and not is_settled
 
@@ -361,7 +364,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     def is_about_capacity(self) -> bool:
         """Whether the finding concerns nodes or quota, rather than a rule that applies to each Pod."""
         is_of_nodes = self.stage is Stage.SCHEDULING and self.code != Code.SCHEDULING_MINIMUM
-        return is_of_nodes or self.code in BEFORE_NODES_CODES
+        return is_of_nodes or self.has(Trait.LACKS_ROOM_BEFORE_NODES)
 
 
 def _ends_with_colon(clause: Phrase) -> bool:

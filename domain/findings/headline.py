@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import BEHIND_CODES
+from ganger.domain.findings.codes import Trait
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.shortage import NodeShortage
@@ -27,7 +27,11 @@ def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
     )
     return sorted(
         related,
-        key=lambda each: (_RANKS[each.status], bool(each.results_from), lasts and each.code in BEHIND_CODES),
+        key=lambda each: (
+            _RANKS[each.status],
+            bool(each.results_from),
+            lasts and each.has(Trait.BEHIND_OTHERS),
+        ),
     )
 
 

@@ -37,7 +37,7 @@ def errors(request, monkeypatch):
 
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (Exception,))
     if request.param == "its checks":
-        monkeypatch.setattr(runner, "_relevant_stages", with_errors(runner._relevant_stages))
+        monkeypatch.setattr(runner, "run_stage_checks", with_errors(runner.run_stage_checks))
     else:
         monkeypatch.setattr(Case.job, "func", with_errors(Case.job.func))
     return by_name

@@ -7,7 +7,7 @@ from msgspec import UNSET
 
 from ganger.advising.not_judged import QUOTA
 from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait, codes_with
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
@@ -16,7 +16,7 @@ from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.answer.conclusions import Conclusions, VerdictComparison
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.shown_stops import conclude_from_stops
-from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
+from ganger.why.answer.status import first_finding_with_code, status_of
 from ganger.why.answer.turn import wait_history_of_case, with_failed_attempts
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.group_names import group_display_names
@@ -114,7 +114,7 @@ def _compare_with_cluster_verdict(
     placing = [each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread]
     doubt, over = (
         first_finding_with_code(findings, Code.SCHEDULING_NOT_JUDGED),
-        first_finding_with_code(findings, *GANG_QUEUE_CODES),
+        first_finding_with_code(findings, *codes_with(Trait.OF_GANG_QUEUE)),
     )
     judged = over or doubt or next((each for each in placing if each.agrees is not None), None)
     agrees = None if judged is None else judged.agrees

@@ -8,7 +8,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import VerdictKind
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
@@ -30,13 +30,6 @@ _SIDE_REMARKS: Final = re.compile(
 )
 
 _STANDING_VERB: Final = re.compile(r"^(?:waits its turn|waits|does not run)")
-_ENDED_PARTS: Final = (
-    Code.CONTROLLER_CHILD_FAILED,
-    Code.CONTROLLER_JOB_LOST,
-    Code.CONTROLLER_RESTARTS,
-    Code.QUEUE_FINISHED,
-)
-"""The findings about a job that may have run, although no stop is known."""
 
 _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 """The findings that still matter for a job that has started."""
@@ -177,7 +170,7 @@ def describe_job_state(answer: Brief) -> str:
         return f"has no active run{doubt}"
     if any(map(_says_job_has_failed, answer.findings)):
         return "has failed"
-    has_ended_parts = any(each.code in _ENDED_PARTS for each in answer.findings)
+    has_ended_parts = any(each.has(Trait.SUGGESTS_A_RUN) for each in answer.findings)
     may_have_run = answer.stop_summary or answer.was_interrupted or has_ended_parts
     if may_have_run and not answer.started:
         return "may not be running" if answer.started is None else "does not run"

@@ -10,7 +10,7 @@ from ganger.advising.unmodelled_reasons import classify_reason
 from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.describing.stop_words import describe_last_eviction
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait, codes_with
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
@@ -26,9 +26,6 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.explaining.analysis import Analysis, RootCause
-
-GANG_QUEUE_CODES = (Code.QUEUE_UNUSABLE, Code.QUEUE_OVER_LIMIT)
-"""The causes at a Queue of Volcano or KAI, which come before the room on the nodes."""
 
 
 def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> SchedulingStatus:
@@ -49,7 +46,7 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
         if chosen := first_finding_with_code(findings, Code.BINDING_WAITS_FOR_BINDER):
             verdict = VerdictKind.WAITING_ON_BINDING
             status = replace(status, verdict=verdict, summary=chosen.summary, scheduler=None)
-        if over := first_finding_with_code(findings, *GANG_QUEUE_CODES):
+        if over := first_finding_with_code(findings, *codes_with(Trait.OF_GANG_QUEUE)):
             path = (unit.record.subject,)
             status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.facts))
     if first_finding_with_code(findings, Code.CONTROLLER_PODS_NOT_READ):

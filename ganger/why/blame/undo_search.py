@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.recoveries import without_dips
 from ganger.domain.findings.changes import Action, Blame, Change
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Trait
 from ganger.domain.findings.finding import Finding, Outlook, Stage
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.workloads.kind_traits import traits_of
@@ -35,7 +35,6 @@ _FIRST_BATCHES: Final = 8
 """Changes can make up for each other within a batch, so the search begins with several batches."""
 _FEW_CHANGES: Final = 4
 """A batch of this size is split even if it makes no difference as a whole."""
-_STILL_WAITING: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_PREEMPTION_PAUSED)
 
 
 class Outcome(NamedTuple):
@@ -266,7 +265,7 @@ def _overwriting_changes(newest_first: Sequence[Change]) -> dict[int, int]:
 def outcome_alone(case: Case, before: Sequence[Finding], *, at_once: bool = False) -> Outcome:
     """Judge a job on a copy as if no other job waited. With `at_once`, a node that is coming is too late."""
     left = findings_left_for_job_alone(case, before)
-    causes = [each for each in left if each.needs_change or (at_once and each.code in _STILL_WAITING)]
+    causes = [each for each in left if each.needs_change or (at_once and each.has(Trait.ONLY_DELAYS))]
     obstacles = Counter[Hashable]()
     for cause in causes:
         obstacles |= _obstacles_in(cause)

@@ -6,11 +6,10 @@ the job, and how the job differs from that run. A change is harm only if the job
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from typing import Final
 
 from ganger.domain.describing.operations import join_changes
 from ganger.domain.findings.changes import Blame, Change
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Trait
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.wording import plural
 from ganger.why.blame.last_run import last_good_run, last_good_run_of_equal_job
@@ -22,10 +21,6 @@ from ganger.why.blame.stuck_job import blame_for_stuck_job
 from ganger.why.blame.undo_search import Outcome, outcome_alone
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
-
-_FAULTS_OF_NODES: Final = (Code.STARTUP_NODE_GONE, Code.STARTUP_NODE_NOT_READY, Code.STARTUP_NODE_REBOOTED)
-_FAILURES: Final = (Code.CONTROLLER_FAILED, Code.CONTROLLER_CHILD_FAILED)
-"""The Pods of a failed job may be gone. If they had started well, the job is its own last good run."""
 
 
 def untested_blame(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
@@ -54,8 +49,8 @@ def _unrecorded_kinds_of(case: Case, refusers: Iterable[Refuser]) -> list[str]:
 
 def _may_fail_at_start(finding: Finding) -> bool:
     if finding.stage is Stage.STARTUP:
-        return finding.needs_change and finding.code not in _FAULTS_OF_NODES
-    return finding.code in _FAILURES
+        return finding.needs_change and not finding.has(Trait.FAULT_OF_NODE)
+    return finding.has(Trait.FAILURE)
 
 
 def _blame_for_refusal(

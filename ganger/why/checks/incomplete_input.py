@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD
@@ -20,14 +20,6 @@ from ganger.why.case.case import Case
 from ganger.why.checks.common.operators import is_untouched_by_controller
 from ganger.why.checks.started import has_started
 
-_LACKS_PODS: Final = (
-    Code.CONTROLLER_NO_PODS,
-    Code.CONTROLLER_NO_STATUS,
-    Code.CONTROLLER_PODS_NOT_MADE,
-    Code.CONTROLLER_WARNS,
-    Code.SCHEDULING_MEMBERS,
-    Code.SCHEDULING_MINIMUM,
-)
 _GROUPS: Final = ("PodGroup", "CompositePodGroup", "Workload")
 _CLAIMS: Final = tuple(kind.name for kind in CLAIM_KINDS)
 _REFUTING_KINDS: Final = {
@@ -81,7 +73,7 @@ def _with_doubt_about_pods(case: Case, findings: Sequence[Finding]) -> Sequence[
 
 def _rests_on_missing_pods(finding: Finding) -> bool:
     is_unreported_refusal = finding.stage is Stage.CREATION and finding.is_blocking and not finding.said
-    return is_unreported_refusal or finding.code in _LACKS_PODS
+    return is_unreported_refusal or finding.has(Trait.RESTS_ON_ABSENT_PODS)
 
 
 def _has_only_part_of_job(case: Case, findings: Sequence[Finding]) -> bool:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import RESOURCE_CLAIMS, UNREAD_NODES, UNREAD_PODS, VOLUMES
 from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.kinds import NODE
@@ -46,8 +46,6 @@ _NEXT_STEPS: Final = {
     CauseKind.CORDONS: "ask your administrator why the nodes are cordoned",
 }
 """The first cause that a scheduler names gives the step. Most clusters have taints and cordons."""
-_PARTLY_READ: Final = (Code.CONTROLLER_OWNER_UNKNOWN, Code.CONTROLLER_PODS_NOT_READ)
-"""The doubts about the rest of a job, which do not hide what is reported about its known Pods."""
 
 _POD_SLOTS_STEP: Final = "remove Pods that are not needed, or ask your administrator for more Pod slots"
 
@@ -68,7 +66,7 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
         or (_quoted_warning_finding(case, doubt) if doubt is findings[0] else None)
     ) is None:
         return list(findings)
-    is_partly_read = any(each.code in _PARTLY_READ for each in others)
+    is_partly_read = any(each.has(Trait.PARTLY_READ) for each in others)
     if is_partly_read and forbidden_resources(case.state):
         ask = Remedy(kind=Fix.NEXT_STEP, phrase=(ASK_A_SERVER,))
         reported = replace(reported, remedies=(*reported.remedies, ask))
@@ -131,7 +129,7 @@ def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
     controller.
     """
     for each in findings:
-        if each.code in _PARTLY_READ and any(other.said for other in findings if other is not each):
+        if each.has(Trait.PARTLY_READ) and any(other.said for other in findings if other is not each):
             return _main_unknown_finding([other for other in findings if other is not each])
         is_unread = not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(each.not_judged)
         if each.status is Effect.UNKNOWN and (each is findings[0] or (is_unread and each.said)):

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain import job_life as life
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.job_life import min_pods_of_tree
@@ -29,7 +29,6 @@ from ganger.why.checks.common.node_health import is_node_lost
 _PER_POD_STAGES: Final = (Stage.CREATION, Stage.SCHEDULING)
 """The stages whose blocked Pods do not count once a gang has its minimum."""
 _NOT_BEGUN: Final = (OperatorProgress.WAITS, OperatorProgress.WAITS_FOR_READY)
-_CANNOT_TELL: Final = (Code.QUEUE_SENT_ELSEWHERE, Code.CONTROLLER_PODS_NOT_READ, Code.CONTROLLER_NO_PODS)
 
 
 class _Start(enum.Enum):
@@ -75,7 +74,9 @@ def _judge_by_unseen_pods(case: Case, findings: Sequence[Finding]) -> _Start | N
         return _Start.YES
     if _has_code(findings, Code.CONTROLLER_PODS_NOT_READ) and case.job.pending:
         return _Start.NO
-    if _has_code(findings, *_CANNOT_TELL) or any(part.violates_job_kind for part in case.job.parts):
+    if any(each.has(Trait.HIDES_START) for each in findings):
+        return _Start.UNKNOWN
+    if any(part.violates_job_kind for part in case.job.parts):
         return _Start.UNKNOWN
     return None
 

@@ -1,11 +1,11 @@
 """Gives a job that has not started its next steps, or advice on the program or lock that it waits for."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Any
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.ages import format_duration
@@ -17,16 +17,6 @@ from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started
 from ganger.why.outlook.stalled_in_the_way import why_job_never_ends
-
-_AWAIT_PROGRAM: Final = (
-    Code.CONTROLLER_WAITS,
-    Code.CONTROLLER_WARNS,
-    Code.CONTROLLER_NOT_READY,
-    Code.QUEUE_NOT_RELEASED,
-    Code.SCHEDULING_FITS,
-)
-"""At these findings the job waits only for a program, which needs seconds if it is well."""
-_AWAIT_NEXT_TRY: Final = (Code.CONTROLLER_PODS_NOT_MADE, Code.CONTROLLER_RESTARTS, Code.CONTROLLER_WAITS)
 
 
 def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
@@ -40,7 +30,7 @@ def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
 def _with_cure_of_first_failure(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
     """Put the cure of a failed member first, if the job only waits for its next try."""
     main, *others = findings
-    if main.status is not Effect.WAITS or main.code not in _AWAIT_NEXT_TRY:
+    if main.status is not Effect.WAITS or not main.has(Trait.AWAITS_NEXT_TRY):
         return findings
     stop = case.cached(first_failure)
     if stop is None or not is_member_still_down(case, stop):
@@ -111,7 +101,7 @@ def with_waiting_advice(case: Case, findings: Sequence[Finding]) -> list[Finding
 
 def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
     """Yield advice for a job without a remedy: who owns its lock, or that a controller is overdue."""
-    if main.status is not Effect.WAITS or main.code not in _AWAIT_PROGRAM:
+    if main.status is not Effect.WAITS or not main.has(Trait.AWAITS_PROGRAM):
         return
     if owners := _jobs_owning_awaited_lock(case, main):
         stalled = {ref: found for (ref,) in owners if (found := why_job_never_ends(case, ref))}

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
@@ -112,17 +112,14 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
 
 def step_for_unknown_cause(case: Case, doubt: Finding) -> Remedy:
     """Return advice on how to investigate when ganger cannot tell why the job waits."""
-    is_unread = doubt.is_about_unread or doubt.code in (
-        Code.CONTROLLER_OWNER_UNKNOWN,
-        Code.CONTROLLER_PODS_NOT_READ,
-    )
+    is_unread = doubt.is_about_unread or doubt.has(Trait.PARTLY_READ)
     if is_unread or not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(doubt.not_judged):
         text = (
             ASK_A_SERVER
             if forbidden_resources(case.state)
             else "ask again with the objects that were not read"
         )
-    elif doubt.code in (Code.CONTROLLER_MANAGED_ELSEWHERE, Code.QUEUE_SENT_ELSEWHERE):
+    elif doubt.has(Trait.RUNS_ELSEWHERE):
         text = "if the job was sent to another cluster, ask there; else check that its controller runs"
     else:
         return _read_logs_or_events_step(case, doubt)

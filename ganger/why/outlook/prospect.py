@@ -13,7 +13,7 @@ from itertools import count
 from typing import Final, NamedTuple
 
 from ganger.advising.not_judged import UNREAD_PODS
-from ganger.domain.findings.codes import BEHIND_CODES, Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
@@ -58,7 +58,6 @@ _NOT_WAITING: Final = frozenset(
         Code.QUEUE_FINISHED,
     )
 )
-_ROOM_IS_COMING: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_ROLLOUT)
 
 
 class Prospect(NamedTuple):
@@ -121,7 +120,7 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
 def _is_under_way(cause: Finding, findings: Sequence[Finding]) -> bool:
     """Whether something is under way that can lift `cause`, such as a new node."""
     return any(
-        each.status is Effect.WAITS and (each.stage is not Stage.SCHEDULING or each.code in _ROOM_IS_COMING)
+        each.status is Effect.WAITS and (each.stage is not Stage.SCHEDULING or each.has(Trait.ROOM_IS_COMING))
         for each in findings
         if each.stage is cause.stage
     )
@@ -189,7 +188,7 @@ def findings_left_for_job_alone(after: Case, before: Sequence[Finding]) -> list[
     A copy creates all Pods of a changed template at once, but a real operator does not, so an earlier
     circular-wait finding is carried over.
     """
-    return [each for each in findings_left(after, before) if each.code not in BEHIND_CODES]
+    return [each for each in findings_left(after, before) if not each.has(Trait.BEHIND_OTHERS)]
 
 
 def findings_left(after: Case, before: Sequence[Finding]) -> list[Finding]:

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import BEHIND_CODES, Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -103,13 +103,13 @@ def remaining_findings(after: Case, before: Sequence[Finding], case: Case) -> li
     A job ahead in the queue counts only if it was the sole cause, or can never start.
     """
     left = findings_left(after, before)
-    is_sole_cause = all(each.code in BEHIND_CODES for each in before if each.needs_change)
+    is_sole_cause = all(each.has(Trait.BEHIND_OTHERS) for each in before if each.needs_change)
     if is_sole_cause or (prospect := prospect_of(case, before)).blocker is not None:
         return left
-    is_behind = bool(left) and left[0].code in BEHIND_CODES and left[0].needs_change
+    is_behind = bool(left) and left[0].has(Trait.BEHIND_OTHERS) and left[0].needs_change
     if is_behind and not prospect.is_tested and prospect_of(after, left).blocker is not None:
         return [replace(left[0], summary=("a job ahead of it cannot start",)), *left[1:]]
-    return [each for each in left if each.code not in BEHIND_CODES]
+    return [each for each in left if not each.has(Trait.BEHIND_OTHERS)]
 
 
 def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
@@ -141,9 +141,7 @@ def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remed
 
 def _with_scheduler_victims(remedy: Remedy, after: Case, left: Sequence[Finding]) -> Remedy:
     """Return the remedy with the Pods that the scheduler preempts after the change."""
-    preempts = any(
-        each.code in (Code.SCHEDULING_ROOM_BY_PREEMPTION, Code.SCHEDULING_PREEMPTION) for each in left
-    )
+    preempts = any(each.has(Trait.PREEMPTS) for each in left)
     if remedy.evicts or not (preempts and remedy.proved):
         return remedy
     from ganger.why.remedies.job_remedies import with_victims_clause

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Blame, BlamedHarm
-from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.harm import ranked_remedies
 from ganger.domain.findings.phrase import Phrase
@@ -44,15 +44,6 @@ from ganger.why.remedies.judging import (
 from ganger.why.remedies.needless_parts import without_needless_parts
 from ganger.why.remedies.side_effects import with_side_effects
 
-_NOT_FIXED_BY_ROOM: Final = (
-    Code.SCHEDULING_WOULD_NOT_BIND,
-    Code.SCHEDULING_NEEDED_MEMBER,
-    Code.SCHEDULING_MEMBER_STUCK,
-    Code.SCHEDULING_SHARED_DISK,
-)
-"""The causes that more room does not lift. A Trial would start the job in spite of them."""
-
-_OF_AUTOSCALER: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 _QUEUE_KINDS: Final = ("ClusterQueue", "Queue", "ResourceQuota")
 _ADDING_KINDS: Final = frozenset((Fix.RAISE_QUOTA, Fix.ADD_NODES))
 
@@ -150,7 +141,7 @@ class _RemedyTests:
         is_at_zero = not self._case.state.node_records and autoscaler_of(self._case.state)
         lacks_nodes = _was_no_node_read(self._case)
         has_autoscaler_answer = any(
-            each.code in _OF_AUTOSCALER and not (each.not_judged or each.allows_manual_nodes)
+            each.has(Trait.OF_AUTOSCALER) and not (each.not_judged or each.allows_manual_nodes)
             for each in findings
         )
         if is_at_zero or lacks_nodes or has_autoscaler_answer:
@@ -402,7 +393,7 @@ def _lacks_quota_or_nodes(finding: Finding) -> bool:
     """Whether the job lacks quota, or is about to get quota and would then lack nodes."""
     if any(each.kind == Fix.WAIT_FOR_RETRY and each.remains for each in finding.remedies):
         return True
-    return finding.code in BEFORE_NODES_CODES and finding.needs_change
+    return finding.has(Trait.LACKS_ROOM_BEFORE_NODES) and finding.needs_change
 
 
 def _is_sufficient_capacity_remedy(remedy: Remedy) -> bool:
@@ -447,7 +438,7 @@ def _with_remedies_unproved(finding: Finding) -> Finding:
 def _needs_remedy_search(finding: Finding) -> bool:
     if (finding.code, finding.status) == (Code.SCHEDULING_MINIMUM, Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
-    if finding.code in (*_NOT_FIXED_BY_ROOM, Code.SCHEDULING_NODE_COMING):
+    if finding.has(Trait.NOT_LIFTED_BY_ROOM) or finding.code == Code.SCHEDULING_NODE_COMING:
         return False
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.is_blocking)
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import BEHIND_CODES, Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -40,7 +40,7 @@ _IN_TURN: Final = "wait: its Pods can run in turn, as those that run now end"
 
 def search_wait_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
     """Return a remedy that names the jobs to wait for; None if none is found. Raises `BudgetExhausted`."""
-    if all(each.code in BEHIND_CODES for each in findings if each.needs_change):
+    if all(each.has(Trait.BEHIND_OTHERS) for each in findings if each.needs_change):
         return None
     ending = (
         pod

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import Final, NamedTuple, Protocol
 
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait, codes_with
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import refs_in
 from ganger.domain.findings.shortage import Horizon
@@ -226,7 +226,7 @@ class _StepMaker:
             return
         if self._wait is not None and self._wait.attempt_count and isinstance(run.payloads[0], _CAN_GATE):
             cause = self._causes.cause_at(run.last.position)
-            if cause is not None and cause.code in _GATES:
+            if cause is not None and cause.code in codes_with(Trait.GATE):
                 self.end_wait(run.first, OTHER_CAUSE)
                 if self.steps[-1].stage is not None:
                     self.steps.append(StoryStep(run.similarity_key, [run]))
@@ -278,8 +278,7 @@ class _StepMaker:
 
 _CAN_WANT_PODS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded, ev.ObjectObserved)
 _CAN_GATE: Final = (ev.PodAdded, ev.PodDeleted, ev.Updated, ev.Deleted)
-_GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING_MISSING_GROUP)
-"""The events after which a refused gang may not be tried any more, and the causes for that."""
+"""The events after which a refused gang may not be tried any more."""
 
 
 def _step_continued_by(steps: Sequence[StoryStep], run: EventRun) -> StoryStep | None:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec import structs
 
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Trait
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
@@ -49,8 +49,6 @@ if TYPE_CHECKING:
 _PREBUILT: Final = "kueue.x-k8s.io/prebuilt-workload-name"
 _JOB_UID: Final = "kueue.x-k8s.io/job-uid"
 _IF_UNUSED: Final = "no job will use it"
-_DEADLOCKS: Final = (Code.SCHEDULING_DEADLOCK, Code.CREATION_DEADLOCK)
-_CRASHES: Final = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 _MANY_RESTARTS: Final = DEFAULT_BACKOFF_LIMIT
 """Up to here, a job that crashes may recover, or fail and so end."""
 
@@ -290,7 +288,7 @@ def _lasting_startup_fault(case: Case) -> Finding | None:
     main = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)
     if main is None or main.status is not Effect.BLOCKS:
         return None
-    if main.code in _CRASHES:
+    if main.has(Trait.CRASH):
         statuses = (stored_trouble_status(case.state, pod) or {} for pod in case.job.bound)
         lasts = any(each.restarts > _MANY_RESTARTS for one in statuses for each in container_reports(one))
     else:  # a Pod that has failed is replaced
@@ -302,7 +300,7 @@ def describe_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     ref = case.ref
     why = Audience.for_tenant(ref.namespace).render(cause.summary)
     inquiry = _ask_why_remedy(ref, "cannot start")
-    is_deadlock = cause.code in _DEADLOCKS and ref.kind != "StatefulSet"  # it may be a service
+    is_deadlock = cause.has(Trait.DEADLOCK) and ref.kind != "StatefulSet"  # it may be a service
     may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
     deletion = None if may_work else _delete_job_remedy(case, does_no_work=is_deadlock)
     if limit := describe_job_time_limit(case):

@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -41,8 +40,6 @@ from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_c
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 
-ANSWER_CODES: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
-
 
 class AutoscalerReportCheck(Check):
     """Reports what an autoscaler says about the Pods. `with_autoscaler_in_mind` adds what its pools allow.
@@ -55,7 +52,7 @@ class AutoscalerReportCheck(Check):
       answer has the reasons of the node groups that may suit the Pods.
     """
 
-    codes = ANSWER_CODES
+    codes = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 
     def run(self, case: Case) -> Iterator[Finding]:
         replies = autoscaler_replies_to_pods(case)

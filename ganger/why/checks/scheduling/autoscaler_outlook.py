@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import find_scheduler_refusal
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.shortage import NodeShortage
 from ganger.domain.kube.pod_shape import PodShape
@@ -33,7 +33,6 @@ from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import read_program_log_remedy
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.scheduling.autoscaler import (
-    ANSWER_CODES,
     autoscaler_component,
     count_lacking,
     no_scale_up_finding,
@@ -41,23 +40,12 @@ from ganger.why.checks.scheduling.autoscaler import (
 
 _FIRST_ANSWER_US: Final = 60 * SECOND
 """Cluster Autoscaler lets new Pods with GPUs wait for 30 seconds, and then answers in its next loop."""
-_LACKS: Final = frozenset(
-    {
-        Code.SCHEDULING_AFFINITY,
-        Code.SCHEDULING_CORDONS,
-        Code.SCHEDULING_PORTS,
-        Code.SCHEDULING_RESOURCE_ABSENT,
-        Code.SCHEDULING_RESOURCES,
-        Code.SCHEDULING_TAINTS,
-        Code.SCHEDULING_TOPOLOGY,
-    }
-)
 
 
 def is_lack_of_nodes(finding: Finding) -> bool:
     """Whether more nodes of the right kind would end this cause."""
     is_of_room = finding.code == Code.SCHEDULING_ROOM and finding.resource is not None
-    return finding.needs_change and (finding.code in _LACKS or is_of_room)
+    return finding.needs_change and (finding.has(Trait.LIFTED_BY_NEW_NODES) or is_of_room)
 
 
 def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
@@ -70,7 +58,10 @@ def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
     # Without any node, no filter refuses a Pod, so the lack has another code.
     if finding.code == Code.SCHEDULING_MINIMUM:
         return _has_followers(case)
-    return finding.code in (*_LACKS, Code.SCHEDULING_PLUGIN, Code.SCHEDULING_ROOM)
+    return finding.has(Trait.LIFTED_BY_NEW_NODES) or finding.code in (
+        Code.SCHEDULING_PLUGIN,
+        Code.SCHEDULING_ROOM,
+    )
 
 
 def _lacks_nodes_for_disks(case: Case, finding: Finding) -> bool:
@@ -112,7 +103,7 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         return findings
     if not (autoscaler := autoscaler_of((case.original or case).state)):
         return [_with_zone_cures(case, each) if each is causes[0] else each for each in findings]
-    others = [each for each in findings if each not in causes and each.code not in ANSWER_CODES]
+    others = [each for each in findings if each not in causes and not each.has(Trait.OF_AUTOSCALER)]
     lack = _LackOfNodes(causes, _pods_without_nodes(case, causes), others)
     answer = _reported_or_predicted_answer(case, autoscaler, lack, findings)
     if answer is None:
@@ -126,7 +117,7 @@ def _reported_or_predicted_answer(
     case: Case, autoscaler: str, lack: _LackOfNodes, findings: Sequence[Finding]
 ) -> Finding | None:
     """Return None if the autoscaler has no bearing on the job."""
-    reported = next((each for each in findings if each.code in ANSWER_CODES), None)
+    reported = next((each for each in findings if each.has(Trait.OF_AUTOSCALER)), None)
     if reported is None and autoscaler_replies_to_pods(case):
         return None  # its Pods are meant for nodes that no autoscaler manages
     if reported is not None and reported.code == Code.SCHEDULING_NO_SCALE_UP:
