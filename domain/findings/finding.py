@@ -226,12 +226,12 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     A lack of room has its figures in `shortage`, and `clauses` has only further facts. The answer sets
     `standing`, such as `waits its turn`, and `is_detail` for a cause that passes while another cause lasts.
 
-    Two fields list codes of other findings, which an answer need not contain:
+    Two fields list codes of other findings, which an answer need not contain. A stage stands for all its
+    blocking findings.
 
-    - `results_from` lists this finding's causes, which are shown first. A stage stands for all its blocking
-      findings.
-    - `repeats` lists the findings that make this one redundant, if they are about the same `resource`. Views
-      then leave this finding out.
+    - `results_from` lists this finding's causes, which are shown first.
+    - `ends_with` lists the findings whose end is known to end this finding, too. A code counts only if it is
+      about the same `resource`. `repeats.py` copies those of the answer to `repeats`, which no check sets.
     """
 
     code: str
@@ -246,6 +246,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     absent: tuple[str, ...] = ()
     resource: str | None = None
     results_from: tuple[str, ...] = ()
+    ends_with: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
     is_unmodelled: bool = False
     never: bool = False

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Trait
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.repeats import with_repeats
 from ganger.domain.findings.shortage import NodeShortage
 from ganger.domain.findings.shortage_words import main_obstacle
 
@@ -18,10 +19,10 @@ def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
     """Sort findings so that the main reason is first: by severity, then causes before their effects.
 
     A job ahead is not the main reason beside a cause that waiting does not lift.
-    The sort is stable. Codes of absent findings are dropped from `results_from` and `repeats`.
+    The sort is stable. Codes of absent findings are dropped from `results_from`, and `repeats` is set.
     """
     every = list(findings)
-    related = (_prune_cause_and_repeat_codes(finding, every) for finding in every)
+    related = with_repeats([_with_present_causes(finding, every) for finding in every])
     lasts = any(
         each.status is Effect.BLOCKS and not (each.is_contention or each.is_unmodelled) for each in every
     )
@@ -46,12 +47,7 @@ def _is_cause_of(other: Finding, finding: Finding) -> bool:
     return other.code in finding.results_from or (other.is_blocking and other.stage in finding.results_from)
 
 
-def _prune_cause_and_repeat_codes(finding: Finding, findings: Sequence[Finding]) -> Finding:
-    if not (finding.results_from or finding.repeats):
+def _with_present_causes(finding: Finding, findings: Sequence[Finding]) -> Finding:
+    if not finding.results_from:
         return finding
-    alike = (each for each in findings if each.resource == finding.resource)
-    return replace(
-        finding,
-        results_from=tuple(each.code for each in findings if _is_cause_of(each, finding)),
-        repeats=tuple(each.code for each in alike if each.code in finding.repeats),
-    )
+    return replace(finding, results_from=tuple(each.code for each in findings if _is_cause_of(each, finding)))

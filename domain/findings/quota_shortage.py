@@ -78,6 +78,11 @@ class QuotaRow(msgspec.Struct, frozen=True, kw_only=True):
         freed = sum(self.holders[job].amount for job in jobs if job in self.holders)
         return self.used - freed + self.needed <= self.limit
 
+    def needs_end_of_all(self, jobs: Iterable[Ref]) -> bool:
+        """Return True if each of `jobs` holds this quota, and without any of them, too little comes free."""
+        amounts = [self.holders[job].amount if job in self.holders else 0 for job in jobs]
+        return sum(amounts) - min(amounts) < self.needed - self.room[Horizon.NOW] <= sum(amounts)
+
     def comes_free_with(self, other: "QuotaRow") -> bool:
         """Return True if `other` is of the same quota, and the end of its holders frees enough here too."""
         if (self.owner, self.flavor) != (other.owner, other.flavor):

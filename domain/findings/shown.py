@@ -159,22 +159,6 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
     )
 
 
-def mark_repeats(findings: Iterable[ShownFinding]) -> tuple[ShownFinding, ...]:
-    """Set `repeats` where a finding adds nothing to an earlier finding, as if two stages lack one rack."""
-    marked: list[ShownFinding] = []
-    for finding in findings:
-        shown = (*marked[:1], *(each for each in marked[1:] if each.level == 1 and not each.repeats))
-        is_repeated = any(_says_the_same(earlier, finding) for earlier in shown)
-        marked.append(msgspec.structs.replace(finding, repeats=True) if is_repeated else finding)
-    return tuple(marked)
-
-
-def _says_the_same(earlier: ShownFinding, later: ShownFinding) -> bool:
-    if later.shortage:
-        return later.clauses[0] in earlier.clauses  # the further clauses only explain that count
-    return later.summary == earlier.summary and set(later.clauses) <= set(earlier.clauses)
-
-
 def _render_shortage(shortage: NodeShortage | QuotaShortage) -> ShownShortage:
     row = shortage.rows[0]
     parts = () if isinstance(row, QuotaRow) else tuple(row.parts)

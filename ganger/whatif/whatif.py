@@ -18,7 +18,7 @@ from ganger.advising.not_judged import ASSUMED_VICTIMS, may_choose_other_victims
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.findings.shown import mark_repeats
+from ganger.domain.findings.repeats import mark_repeats
 from ganger.domain.kube.kinds import NAMESPACE, NODE
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.state import State

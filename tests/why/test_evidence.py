@@ -151,7 +151,7 @@ def test_finding_and_remedy_name_field_that_sets_gang_minimum(metadata, field):
     group = made("PodGroup", "g", "scheduling.run.ai/v2alpha2", metadata, spec={"minMember": 4})
     pods = job(spec(schedulerName="kai-scheduler"), annotations={"pod-group-name": "g"})
     text = why_text([node(), group, *pods])
-    assert f"{field} asks for 4" in text
+    assert f"{field} is 4, but " in text
     assert f"lower {field} from 4 to 1" in text
 
 

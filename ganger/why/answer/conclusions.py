@@ -21,10 +21,10 @@ from ganger.domain.describing.figures import (
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
+from ganger.domain.findings.repeats import mark_repeats
 from ganger.domain.findings.shown import (
     JobCounts,
     ShownAdmission,
-    mark_repeats,
     render_finding,
     render_warnings,
 )

@@ -9,6 +9,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.domain.findings.repeats import with_repeats
 from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
 from ganger.domain.state.objects import PREEMPT_LOWER
@@ -43,11 +44,31 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     if _is_detailed(case):
         main = replace(main, clauses=(*main.clauses, *_remarks_on_outlook(case, findings, prospect)))
     if prospect.outlook is Outlook.WAITING:
-        main = _with_standing(case, main)
+        main, *others = with_repeats([_with_standing(case, main), *_ending_with_wait(main, others)])
     elif prospect.outlook is Outlook.UNKNOWN:
         state = "does not run" if case.stops.stops or was_interrupted(case) else "has not started"
         main = replace(main, standing=f"{state} (ganger cannot tell whether waiting helps)")
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
+
+
+def _ending_with_wait(main: Finding, others: Sequence[Finding]) -> Sequence[Finding]:
+    """Declare that a lack of nodes ends with a lack of quota, if the jobs that free the quota free both.
+
+    The tested wait starts the job. If the quota needs each job of that wait, no second wait follows.
+    """
+    wait = next((each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS and each.proved), None)
+    if wait is None or not wait.subjects or not isinstance(main.shortage, QuotaShortage):
+        return others
+    if not main.shortage.rows[0].needs_end_of_all([Ref.parse(each) for each in wait.subjects]):
+        return others
+    return [
+        replace(each, ends_with=(*each.ends_with, main.stage)) if _lacks_nodes_today(each) else each
+        for each in others
+    ]
+
+
+def _lacks_nodes_today(finding: Finding) -> bool:
+    return isinstance(finding.shortage, NodeShortage) and finding.shortage.horizon is Horizon.NOW
 
 
 def with_holders_of_shortages(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
@@ -102,7 +123,7 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         return finding.is_contention and finding.is_blocking and not is_other_cause
 
     others = (replace(each, is_detail=passes(each)) for each in findings if each is not counterpart)
-    return [replace(lasting, status=Effect.BLOCKS, repeats=()), *others]
+    return [replace(lasting, status=Effect.BLOCKS, ends_with=(), repeats=()), *others]
 
 
 def _has_other_facts_later(today: Finding, later: Finding) -> bool:

@@ -12,6 +12,7 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.repeats import with_repeats
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
@@ -80,8 +81,8 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
         doubt = replace(doubt, summary=("ganger cannot confirm this",))
         # The note about missing rights says it.
         if _fits_with_no_specific_doubt(case) or is_listing_forbidden(case.state, NODE):
-            doubt = replace(doubt, repeats=(reported.code,))
-    return [reported, doubt, *others]
+            doubt = replace(doubt, ends_with=(reported.code,))
+    return with_repeats([reported, doubt, *others])
 
 
 def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]:

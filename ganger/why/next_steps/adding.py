@@ -41,7 +41,7 @@ def _with_cure_of_first_failure(case: Case, findings: Sequence[Finding]) -> Sequ
 
 
 def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    extended = [_append_steps(case, each, _pod_slot_or_volume_steps(case, each)) for each in findings]
+    extended = [_with_specific_steps(case, each) for each in findings]
     causes = [each for each in extended if (each.is_blocking or each.needs_change) and not each.repeats]
     cures = (
         one for each in extended for one in each.remedies if one.kind not in (Fix.DROP_GROUPS, Fix.DROP_ROLES)
@@ -68,6 +68,15 @@ def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> lis
                 for each in extended
             ]
     return extended
+
+
+def _with_specific_steps(case: Case, finding: Finding) -> Finding:
+    """Add the advice on Pod slots or claims. That for a missing StorageClass replaces the general advice."""
+    steps = _pod_slot_or_volume_steps(case, finding)
+    if steps and len(finding.absent) == 1 and finding.absent[0].startswith("StorageClass "):
+        kept = tuple(each for each in finding.remedies if each.kind != Fix.CREATE_OBJECT)
+        finding = replace(finding, remedies=kept)
+    return _append_steps(case, finding, steps)
 
 
 def _pod_slot_or_volume_steps(case: Case, finding: Finding) -> Sequence[Remedy]:

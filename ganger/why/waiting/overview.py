@@ -13,7 +13,8 @@ from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
-from ganger.domain.findings.shown import JobCounts, mark_repeats, render_finding
+from ganger.domain.findings.repeats import mark_repeats
+from ganger.domain.findings.shown import JobCounts, render_finding
 from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.times import LATEST, rfc3339_micro

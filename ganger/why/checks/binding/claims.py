@@ -6,8 +6,10 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Fix
+from ganger.domain.kube.kinds import STORAGE_CLASS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import find_binding_blocker
+from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.workloads.reporters.binder import provisioning_failure
 from ganger.why.case.case import Case
@@ -47,7 +49,8 @@ class ClaimsNotReadyCheck(Check):
 
     def _find_provisioning_failure(self, case: Case, pod: Pod) -> PodFault | None:
         for claim in _unbound_claims(case, pod):
-            if said := provisioning_failure(case.kube_events_about(claim.uid)):
+            said = provisioning_failure(case.kube_events_about(claim.uid))
+            if said and not _lacks_storage_class(case, claim):
                 describe = kubectl("describe", "pvc", claim.name, namespace=pod.namespace)
                 return PodFault(
                     self.codes[0],
@@ -110,6 +113,11 @@ def _unbound_claims(case: Case, pod: Pod) -> list[VolumeClaimFacts]:
     keys = () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key)
     claims = map(case.state.volumes.claims.get, keys)
     return [claim for claim in claims if claim is not None and not claim.is_bound]
+
+
+def _lacks_storage_class(case: Case, claim: VolumeClaimFacts) -> bool:
+    """Whether no provisioner was asked, since the claim's class does not exist. Scheduling reports that."""
+    return case.state.volumes.class_of(claim) is None and not never_read_kinds(case.state, STORAGE_CLASS)
 
 
 def _describe_provisioner(case: Case, claim: VolumeClaimFacts) -> str:

@@ -101,7 +101,7 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
         status=Effect.BLOCKS if status.is_fault else Effect.WAITS,
         summary=summary,
         results_from=(Stage.CREATION,),
-        repeats=(refusal.code,) if refusal else (),
+        ends_with=(refusal.code,) if refusal else (),
         clauses=tuple(clauses),
         said=status.said,
         remedies=remedies,
@@ -153,7 +153,7 @@ def _non_blocking_note_finding(summary: Phrase, *clauses: Phrase) -> Finding:
         topic=Topic.NOTE,
         summary=summary,
         clauses=clauses,
-        repeats=(Code.CONTROLLER_JOB_LOST, Code.CONTROLLER_STRAY_PODS),
+        ends_with=(Code.CONTROLLER_JOB_LOST, Code.CONTROLLER_STRAY_PODS),
     )
 
 
@@ -281,7 +281,7 @@ class ControllerWarningEventCheck(Check):
                 summary=("its controller could not create something that it may need",),
                 clauses=((part.ref, f" had the warning {said.reason} at {rfc3339(said.last)}"),),
                 said=said,
-                repeats=(Code.CONTROLLER_WARNS,),
+                ends_with=(Code.CONTROLLER_WARNS,),
             )
 
 

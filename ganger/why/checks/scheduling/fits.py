@@ -237,5 +237,5 @@ def _cannot_tell_finding(
         said=unit.reported.refusal_quote,
         agrees=agrees,
         not_judged=doubt.names,
-        repeats=("scheduling.gpuMemory", *([Code.SCHEDULING_NO_SCHEDULER] if is_untried else [])),
+        ends_with=("scheduling.gpuMemory", *([Code.SCHEDULING_NO_SCHEDULER] if is_untried else [])),
     )

@@ -115,7 +115,7 @@ class PodsDoNotFitCheck(Check):
         )
         finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
         if code == Code.SCHEDULING_MEMBERS and len({pod.spec.scheduler for pod in unit.pods}) > 1:
-            finding = replace(finding, repeats=(Code.SCHEDULING_NO_SCHEDULER,))
+            finding = replace(finding, ends_with=(Code.SCHEDULING_NO_SCHEDULER,))
         if finding.is_contention:
             finding = replace(finding, remedies=(*_fractional_gpu_remedies(unit), *finding.remedies))
         yield _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding

@@ -16,6 +16,7 @@ from ganger.domain.kube.kinds import POD, WORKLOAD
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
+from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
@@ -84,7 +85,7 @@ class NotAttemptedCheck(Check):
             if quorum is not None and quorum.created and describe_min_count_shortfall(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
                 found = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (exist,))
-                yield replace(found, status=Effect.WOULD_BLOCK, repeats=("queue.notAdmitted",))
+                yield replace(found, status=Effect.WOULD_BLOCK, ends_with=("queue.notAdmitted",))
 
 
 def _empty_group_findings(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
@@ -147,8 +148,14 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
         return _tree_without_quorum_finding(case, unit, group, cause)
     finding = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (stands,), *below)
     if _lacks_only_pods_of_other_schedulers(unit):
-        return replace(finding, repeats=(Code.SCHEDULING_NO_SCHEDULER,))
-    return _explain_minimum_above_job_size(case, unit, finding)
+        return replace(finding, ends_with=(Code.SCHEDULING_NO_SCHEDULER,))
+    if unit.group is None:
+        return finding
+    lacking = unit.group.min_count - case.state.members_of(unit.group.key).created_count
+    if 0 < lacking <= sum(role.number for role in case.job.missing):
+        return replace(finding, ends_with=(Stage.CREATION,))
+    finding = _with_cause_of_missing_members(case, unit.group, finding)
+    return _explain_minimum_above_job_size(case, unit.group, finding)
 
 
 def _missing_claim_finding(case: Case, unit: SchedulingUnit, gate: str) -> Finding:
@@ -225,7 +232,7 @@ def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group,
 
 
 def _with_cause_of_missing_members(case: Case, group: Group, finding: Finding) -> Finding:
-    """Add why another Job has not created its Pods of `group`, and the remedies for that.
+    """Add the finding of another Job that has not created its Pods of `group`, with its remedies.
 
     These are not tested: a copy of the cluster creates no Pods for another job.
     """
@@ -239,8 +246,12 @@ def _with_cause_of_missing_members(case: Case, group: Group, finding: Finding) -
         for cause in findings:
             if cause.is_blocking and cause.stage in (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION):
                 clause = (job, " has not created the missing Pods: ", *cause.summary)
+                facts = (each for each in cause.facts if each != cause.summary)
                 remedies = tuple(replace(each, edits=()) for each in cause.remedies)
-                return replace(finding.with_clauses_after_first([clause]), remedies=remedies)
+                finding = finding.with_clauses_after_first([clause, *facts])
+                return replace(
+                    finding, said=cause.said or finding.said, agrees=cause.agrees, remedies=remedies
+                )
     return finding
 
 
@@ -307,26 +318,42 @@ def _correct_parent_remedy(orphans: list[Group], parent: Group) -> Remedy:
     )
 
 
-def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: Finding) -> Finding:
-    """Add a clause and remedies to `finding` if the gang's minimum exceeds the job's number of Pods."""
-    job, group = case.job, unit.group
-    if group is None or not job.parts or job.missing:
+def _explain_minimum_above_job_size(case: Case, group: Group, finding: Finding) -> Finding:
+    """Name the two fields that disagree if the gang's minimum exceeds the job's number of Pods."""
+    job = case.job
+    if not job.parts or job.missing:
         return finding
     has = case.state.members_of(group.key).created_count
     if not 0 < has < group.min_count:
         return finding
+    top = job.parts[0]
+    source = describe_minimum_source(case, group)
+    if not (source or group.foreign):
+        source = ("minCount of ", Ref.parse(group.subject))
+    field = _size_field_of(top)
+    size = (f"{field} of " if field else "", top.ref, f" {'is' if field else 'wants only'} {job.wanted}")
+    if source and job.wanted is not None and job.wanted < group.min_count:
+        finding = replace(
+            finding, clauses=(*finding.clauses, (*source, f" is {group.min_count}, but ", *size))
+        )
     change = Remedy(kind=Fix.MATCH_SIZES, phrase=(), subjects=(group.subject,), after=str(has))
     if (lower := lower_minimum_at_source_remedy(case, change)) is None:
         return finding
-    more = ("raise parallelism or replicas of ", job.parts[0].ref, f" by {group.min_count - has}")
+    more = (f"raise {field or 'the replicas'} of ", top.ref, f" by {group.min_count - has}")
     return replace(
         finding,
-        clauses=(*finding.clauses, (*describe_minimum_source(case, group), f" asks for {group.min_count}")),
         remedies=(
             replace(lower, phrase=("if no other job joins it, ", *lower.phrase)),
             Remedy(kind=Fix.MATCH_SIZES, phrase=more),
         ),
     )
+
+
+def _size_field_of(job: JobPart) -> str:
+    """Return the field of the job's spec that has its number of Pods; empty if no single field has it."""
+    spec, roles = (job.manifest or {}).get("spec") or {}, job.facts.roles if job.facts else ()
+    wanted = sum(role.number for role in roles)
+    return next((each for each in ("parallelism", "completions", "replicas") if spec.get(each) == wanted), "")
 
 
 def _not_tried_finding(unit: SchedulingUnit, code: str, summary: Phrase, *clauses: Phrase) -> Finding:

@@ -122,7 +122,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
     dry_run = dry_run_once_admitted(case) if is_gated else None
     opinion = dry_run.opinion if dry_run else _decide_plan(plan)
     if unknown := unknown_room_reason(case, opinion):
-        yield replace(_cannot_tell_finding(*unknown), repeats=_WHY_NO_PODS if plan.reason else ())
+        yield replace(_cannot_tell_finding(*unknown), ends_with=_WHY_NO_PODS if plan.reason else ())
     elif opinion is None:
         if shortage := total_shortage_of_gated_gang(case):
             yield _build_room_finding(status, "there is no room for it", (shortage,))
@@ -205,8 +205,8 @@ def _with_cause(case: Case, finding: Finding, analysis: Analysis) -> Finding:
     finding = with_cause_of_refusal(case, finding, analysis)
     kind = analysis.cause and analysis.cause.kind
     if kind is CauseKind.TAINTS:
-        return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR, Code.QUEUE_TOPOLOGY))
-    return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR,)) if kind is CauseKind.AFFINITY else finding
+        return replace(finding, ends_with=(Code.QUEUE_NO_FLAVOR, Code.QUEUE_TOPOLOGY))
+    return replace(finding, ends_with=(Code.QUEUE_NO_FLAVOR,)) if kind is CauseKind.AFFINITY else finding
 
 
 def _restricting_flavors(case: Case) -> str:

@@ -159,7 +159,7 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
             resource=cause.resource,
             absent=cause.absent,
             remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
-            repeats=_WHY_NONE_IS_FREE if shortage or cause.kind is CauseKind.RESOURCES else (),
+            ends_with=_WHY_NONE_IS_FREE if shortage or cause.kind is CauseKind.RESOURCES else (),
         )
     if shortage is None:
         return finding
