@@ -4,6 +4,14 @@ The search is depth first: claims, requests, alternatives and devices, each in t
 request are a combination, never a permutation. The first whole solution is the answer. A selector which fails
 ends the search, but only if the search comes to that device.
 
+For example, a node has an H100 and an A100, in that order. The first request takes any GPU, and the second
+needs an H100. The first request picks the H100, so the second finds no device. The search goes back, the
+first request picks the A100, and the second gets the H100.
+
+All picks are on one stack. Each request has a generator, which pushes one way to serve the request, yields,
+and pops that way when it is resumed. So the stack always has one partial solution that breaks no constraint,
+and a generator that ends leaves the stack as it found it.
+
 Kubernetes tries every combination, for ten seconds at most. A replay cannot read a clock, so ganger counts
 steps. Two rules save steps. They leave out only branches which have neither a solution nor an error:
 
@@ -90,6 +98,7 @@ class DeviceSearch:
             if len(served) > self.reached:
                 self.reached, self.before = len(served), tuple(self._picks.stack)
             served.append(self._try_alternatives(*self.requests[len(served)]))
+            # If this request has no further way, the request before it must try its next way.
             while not next(served[-1], False):
                 served.pop()
                 if not served:
@@ -176,8 +185,10 @@ class DeviceSearch:
             if count == 1:
                 yield True
             else:
+                # Only later devices follow, so each set of devices is tried in one order.
                 yield from self._try_combinations(claim, request, count - 1, index + 1)
             picks.pop()
+            # This device has led to no solution. The module's two rules now save steps.
             if count > 1 and self._has_too_few_devices(claim, request, count, index + 1):
                 return
             failed.add(self._interchangeable_device_key(pick.device))

@@ -1,7 +1,19 @@
 """Predicts what Kueue would do with one Workload now, and why.
 
-`IsolatedBids` computes what a Workload would get if it were alone in a cycle, and `SimulatedCycles` what it
-gets among the other waiting Workloads.
+The prediction asks two questions, the cheap question first:
+
+1. What would the Workload get if it were alone in a cycle (`IsolatedBids`)? If it would get nothing, it
+   waits. The answer then names the rules that protect the users of the quota from preemption.
+2. What does it get among the other waiting Workloads of its cohort tree (`SimulatedCycles`)? Cycles are
+   played only until it is granted quota, or its bid fails. If it loses, the answer names the Workloads that
+   took the quota first, or the head of the queue that it waits behind.
+
+Both run on drafts, so no prediction changes the tree. The predictions for many Workloads share bids and
+cycles, but that sharing changes no answer.
+
+For example, an idle queue has 4 GPUs, and an older Workload waits for 2 of them. A Workload of 5 GPUs fails
+the first question. A Workload of 4 GPUs passes it, but the older Workload is admitted in the first cycle. So
+the Workload of 4 waits, and `blocked_by` names the older Workload.
 """
 
 from bisect import bisect_right
@@ -136,6 +148,7 @@ class IsolatedBids:
     def _preemption_rank_key(self, workload: KueueWorkload, queue: ClusterQueue) -> Hashable:
         """Return a cache key that is equal for Workloads which may preempt the same victims."""
         policies = queue.within_cluster_queue, queue.reclaim_within_cohort, queue.borrow_within_cohort
+        # The exact age does not matter, only how many Workloads with quota are not newer.
         older = (
             bisect_right(self._admitted_queue_times, workload.queue_order_time_us)
             if "LowerOrNewerEqualPriority" in policies
@@ -218,6 +231,7 @@ class AdmissionPredictor:
                 checks=tuple(name for name, state in sorted(workload.checks.items()) if state != "Ready"),
             )
         stored, workload = objects.workloads.get(workload.key), structs.replace(workload, reservation=None)
+        # The Workload is judged as if it waited, so its own stored reservation must not be in its way.
         if stored and stored.reservation:
             return AdmissionPredictor(self._tree, self._fits_topology, stored)._predict_for_waiting_workload(
                 workload
@@ -232,6 +246,7 @@ class AdmissionPredictor:
         if stops or queue is None:
             return _admission_from_stop_reasons(queue.name if queue else None, stops)
         alone = self._isolated_bids.bid_for(workload, queue)
+        # Under StrictFIFO, a refusal also names the head of the queue, which only the simulation knows.
         if not alone.succeeds and queue.queueing_strategy != "StrictFIFO":
             return self._isolated_bids.explain_refusal(alone)
         played = self._shared_or_new_simulation(workload, queue)
@@ -246,6 +261,7 @@ class AdmissionPredictor:
         return _predict_among_other_workloads(played, alone)
 
     def _shared_or_new_simulation(self, workload: KueueWorkload, queue: ClusterQueue) -> SimulatedCycles:
+        # A new or edited Workload is not in the shared simulation, which has the stored Workloads.
         if workload != self._tree.objects.workloads.get(workload.key):
             return self._new_simulation(workload, queue)
         if (root := self._tree.path_to_root(queue.node)[-1]) not in self._played:

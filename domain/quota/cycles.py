@@ -4,6 +4,16 @@ A cycle takes the head of each queue. All heads bid on the same usage, and are t
 that fails is put aside until quota is given back in its tree; in a StrictFIFO queue it stays. One that only
 lost to an earlier head stays, too. Victims give back their quota when the cycle ends. They queue again one
 cycle later: Kueue retries a preemptor without pause, so it normally sees the free quota first.
+
+A bid is the flavors and victims that a head would get if it were alone (`bids.py`). The bids of one cycle can
+contradict each other, so each is checked again in its turn, against what the earlier heads have claimed. Thus
+a cycle grants no quota twice, and evicts no Workload for two preemptors. A preemptor's claim lasts only until
+the cycle ends. It gets its reservation in a later cycle, by a new bid.
+
+For example, queue `a` has 4 GPUs and may reclaim them. The Workload `guest` of queue `b` has borrowed all 4,
+and `train` requests 4 in `a`. In cycle 1, `train` evicts `guest`. In cycle 2, `train` is admitted. In cycle
+3, `guest` is the head of `b`, fails, and is put aside. Cycle 4 changes nothing, which ends the simulation.
+`MOST_EVICTIONS` and `MOST_STEPS` end a simulation that does not come to rest.
 """
 
 from collections import Counter
@@ -79,6 +89,7 @@ class QuotaContest:
             else:
                 tree.add_usage(need.queue.node, claim)
             claims.append((bid, claim))
+        # Only the reservations outlast the cycle. All other claims are taken back.
         for turn, (bid, claim) in zip(turns, claims, strict=True):
             if bid.victims or not turn.granted:
                 tree.add_usage(bid.need.queue.node, claim, -1)
@@ -110,6 +121,7 @@ class QuotaContest:
         return blocked
 
     def _new_reservation(self, bid: QuotaBid) -> QuotaReservation:
+        # No time passes here, but the order of victims needs to know which reservation is newer.
         self._clock_us += 1
         return QuotaReservation(
             cluster_queue=bid.need.queue.name,
@@ -238,6 +250,7 @@ class QuotaCycles:
         victims = [holder for turn in turns if turn.granted for holder, _ in turn.bid.victims]
         for workload in self._returning:
             self._enqueue(workload)
+        # The victims of the last cycle are queued again. Those of this cycle only give back their quota.
         self._returning = [self.draft.release(holder.workload) for holder in victims]
         if victims:
             for pending in self._lines.values():
@@ -249,6 +262,7 @@ class QuotaCycles:
         self.draft.steps += _STEPS_OF_A_BID
         if self._failed_at != self.draft.changes:
             self._failed, self._failed_at = {}, self.draft.changes
+        # Under this policy, the age of a Workload decides which Workloads it may preempt.
         age = workload.queue_order_time_us if queue.within_cluster_queue == "LowerOrNewerEqualPriority" else 0
         alike = queue.name, workload.priority, age, msgspec.json.encode(workload.pod_sets)
         if failed := self._failed.get(alike):

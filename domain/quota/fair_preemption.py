@@ -1,8 +1,25 @@
 """Preemption with fair sharing. Source: Kueue 0.17, pkg/scheduler/preemption/fairsharing.
 
-The request is counted in its own queue. Each victim is then sought by going down from the root, always to the
-child with the highest share. The strategies are the default ones: LessThanOrEqualToFinalShare, and then
-LessThanInitialShare.
+The share of a queue or cohort grows with what it borrows, and falls with its weight (`FairShares`).
+Preemption moves quota from high shares to low shares. The request is counted in the preemptor's queue from
+the start. Each victim is then sought by going down from the root, always to the child with the highest share.
+
+A candidate of the preemptor's own queue needs no further test. Nor does any candidate if the request fits the
+queue's own quota. Otherwise, two shares are compared: those of the two children of the lowest cohort that
+contains both queues. The code calls the preemptor's side `ours`, and the candidate's side `theirs`. The
+strategies are Kueue's default ones:
+
+1. LessThanOrEqualToFinalShare: our share is at most what their share would be after the eviction.
+2. LessThanInitialShare: our share is below their share before the eviction. This strategy gets the candidates
+   that the first has refused, and only if the first has not freed enough.
+
+So a Workload that must borrow never evicts from a side with a lower share than its own side would have. As in
+`preemption.py`, needless victims are put back, and the usage is left as it was.
+
+For example, the queues `a` and `b` have equal weights and no quota, and their cohort has 8 GPUs. A Workload
+requests 2 in `a`. If `b` runs four Workloads of 2, the first strategy evicts one of them, since 2 is at most
+6. If `b` runs one Workload of 8, only the second strategy evicts it: 2 is above 0, but below 8. If each queue
+uses 4, nothing is evicted from `b`, since `a` would use 6.
 """
 
 from collections import deque
@@ -57,6 +74,7 @@ class _FairSearch:
     def propose_victims(self) -> Iterator[tuple[QuotaUser, VictimReason]]:
         for holder, reason in self._victims_by_strategies(self._victim_candidates_by_queue()):
             yield holder, reason
+            # The caller has now subtracted the victim's usage, so the shares above it are outdated.
             for node in self._tree.path_to_root(holder.queue):
                 self._shares.pop(node, None)
 
@@ -88,6 +106,7 @@ class _FairSearch:
         return {queue: deque(line) for queue, line in by_queue.items() if line}
 
     def _victims_by_strategies(self, by_queue: _Candidates) -> Iterator[tuple[QuotaUser, VictimReason]]:
+        # The first strategy. `again` collects the candidates that it refuses.
         again: _Candidates = {}
         for queue in self._queues_by_highest_share(by_queue):
             candidates = by_queue[queue]
@@ -112,6 +131,7 @@ class _FairSearch:
                         break
                     too_large.append(holder.usage)
                 again.setdefault(queue, deque()).append(holder)
+        # The second strategy.
         for queue in self._queues_by_highest_share(again):
             ours, theirs = self._diverging_ancestors(queue)
             if self._dominant_share_with_request(ours) < self._dominant_share_with_request(theirs):

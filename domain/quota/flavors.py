@@ -1,6 +1,19 @@
 """The choice of flavors. Source: Kueue 0.17, pkg/scheduler/flavorassigner.
 
 Pod sets choose in their order, one flavor for each resource group, and no choice is revised.
+
+Each resource of a flavor gets a grade (`FitGrade`) and a level. The grade says whether the request fits now,
+after preemption, or not at all. The level is the height of the cohort from which the queue would borrow, and
+0 if it need not borrow. A flavor is as good as its worst resource. The flavors are tried in the queue's
+order, until one is good enough for `flavorFungibility`. If none is, the best flavor is taken.
+
+The search changes no usage. Instead, a pod set is graded by the sum of its request and of what the earlier
+pod sets have taken from that flavor. Victims are sought for one resource at a time, and only to find the
+grade. `bids.py` seeks the real victims afterwards, for the whole request.
+
+For example, a queue lists `h100` before `a100`, and Workloads that may be preempted use all of `h100`. By
+default, the search goes on and chooses the idle `a100`. With `whenCanPreempt: MayStopSearch`, it stops at
+`h100`, and the Workload preempts.
 """
 
 from collections.abc import Mapping, Sequence
@@ -96,6 +109,7 @@ class FlavorSearch:
             if best is None:
                 choice.grade = FitGrade.NO
                 continue
+            # The search has stopped early. If the bid fails, the next search begins at the next flavor.
             if start + len(tried) < len(group.flavors):
                 further[pod_set.name, index] = start + len(tried)
             choice.grade = min(choice.grade, best.grade)
@@ -165,6 +179,7 @@ class FlavorSearch:
         labels = flavor.node_labels
         if any(labels.get(key, value) != value for key, value in pod_set.node_selector.items()):
             return structs.replace(out, out="nodeSelector")
+        # A flavor says nothing about the labels that it lacks, so requirements on them are dropped.
         terms = [tuple(one for one in term.labels if one.key in labels) for term in pod_set.affinity]
         if terms and not any(selects_labels(term, labels) for term in terms):
             return structs.replace(out, out="nodeAffinity")
@@ -202,6 +217,8 @@ class FlavorSearch:
         preempts_to_borrow = queue.borrow_within_cohort != "Never" or (
             draft.objects.fair_sharing and queue.reclaim_within_cohort != "Never"
         )
+        # Victims are sought only for a request that the queue or a cohort below the root could serve, or if
+        # the queue may preempt in order to borrow.
         if not (request <= tree.nominal_quota(queue.node, pair) or below_root or preempts_to_borrow):
             return FitGrade.NO, level
         victims = find_victims(draft, QuotaNeed(self._workload, queue, {pair: request}, (pair,)))

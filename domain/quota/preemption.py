@@ -1,9 +1,32 @@
 """Preemption without fair sharing. Source: Kueue 0.17, pkg/scheduler/preemption/classical.
 
-Candidates come in three classes: borrowers of quota that is the waiting Workload's by right, other borrowers,
-and Workloads of its own queue. A pass takes them in that order until the Workload fits.
+Candidates come in three classes, in this order:
 
-`fair_preemption.py` takes from here who is a candidate, when the victims are enough, and who is spared.
+1. Workloads of queues that borrow what is the preemptor's by right. That is so if the request fits the quota
+   of the preemptor's queue, or of a cohort above it that does not contain the borrower.
+2. Workloads of other queues that borrow.
+3. Workloads of the preemptor's own queue.
+
+Workloads that are already being evicted come before all classes. Within a class, the lowest priority is
+first, and then the newest reservation. A pass removes candidates until the preemptor fits. Then it puts back
+each victim that was not needed, the latest first. So no victim is needless, though another set may be
+smaller.
+
+There are two kinds of pass. In a pass with borrowing, the preemptor's queue may end above its nominal quota,
+but class 2 has only the Workloads that `borrowWithinCohort` allows. In a pass without borrowing, the queue
+must end within its nominal quota, and `borrowWithinCohort` protects no Workload. The first pass that succeeds
+gives the victims.
+
+Another queue loses a Workload only while that queue still borrows. Each pass leaves the usage as it found it.
+
+For example, queue `a` has a quota of 4 GPUs and runs a Workload of 2. Queue `b` has a quota of 2, and runs
+two Workloads of 2. A Workload of a higher priority requests 4 in `a`, which may reclaim, and may preempt its
+own Workloads. As 2 + 4 exceeds the quota of `a`, the Workloads of `b` are in class 2. The pass without
+borrowing evicts the newer Workload of `b`. Now `b` no longer borrows, so the second victim is the Workload of
+`a`.
+
+`fair_preemption.py` takes from here which Workloads are candidates, when the victims are enough, and which
+are spared.
 """
 
 from collections.abc import Iterator, Mapping
@@ -68,6 +91,7 @@ def workload_fits(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borro
 
 def reprieve_victims(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> None:
     """Remove from `victims` each one that need not be preempted, latest first, and restore its usage."""
+    # The last victim is needed: the Workload did not fit before that victim was removed.
     for at in range(len(victims) - 2, -1, -1):
         holder, _ = victim = victims.pop(at)
         draft.tree.add_usage(holder.queue, holder.usage)
@@ -99,6 +123,7 @@ def borrowing_queues(tree: QuotaTree, need: QuotaNeed) -> Iterator[BorrowingQueu
         by_right = by_right or all(
             tree.used(own, pair) + amount <= tree.subtree_quota(own, pair) for pair, amount in request.items()
         )
+        # The next cohort sees only the part of the request that exceeds the quota which is never lent.
         request = tree.usage_above_guarantee(own, request)
         branches: list[tuple[QuotaNode, ...]] = [(one,) for one in tree.children(ancestor) if one != own]
         while branches:
@@ -129,11 +154,18 @@ def victims_without_fair_sharing(draft: QuotaDraft, need: QuotaNeed) -> Victims:
         for debtor in others
         if (holders := preemption_candidates(draft, need, debtor.branch[0]))
     ]
+    # Each entry of `passes` says whether the queue may end above its nominal quota in that pass.
     if not borrowers or (only_reclaims and at_quota):
+        # Without borrowers, a second pass would have the same candidates and a stricter goal. A queue that
+        # only reclaims, and has used up its nominal quota, gets no second pass either.
         passes = [True]
     elif only_reclaims and not any(debtor.by_right for debtor, _ in borrowers):
+        # A pass with borrowing could evict only the queue's own Workloads. So the queue first tries to take
+        # its quota back from the borrowers.
         passes = [False, True]
     else:
+        # Borrowing is the easier goal. If that pass fails, a pass without borrowing may still succeed, since
+        # it can have more candidates of class 2.
         passes = [True, False]
     own = preemption_candidates(draft, need, queue.node)
     for borrowing in passes:
@@ -168,6 +200,8 @@ def _run_preemption_pass(
     victims: Victims = []
     itself = BorrowingQueue((), by_right=False)
     streams = [ranked_candidates(debtor, holders) for debtor, holders in others]
+    # Each stream is sorted, so the merge has the module's order. The merge reads ahead, and a queue may have
+    # stopped borrowing since its candidate was read.
     for _, rank, holder, debtor in merge(*streams, ((one.staying, _OWN, one, itself) for one in own)):
         if not still_borrows(debtor):
             continue

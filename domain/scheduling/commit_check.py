@@ -2,6 +2,16 @@
 
 It is made inside the transaction that commits the decision. So no decision is committed that a newer event
 contradicts, and writers that change other objects never make the worker decide again.
+
+The worker does not lock the log while it decides, so events can be appended meanwhile. A Decision lists the
+Pods, groups and nodes that it relies on, and each newer event is compared with those lists. No filter runs
+again. The check may refuse a decision that is still right, which costs one more attempt. It must never accept
+a decision that has become wrong. A valid decision need not be the decision that the worker would make now.
+
+For example, a decision binds a gang without claims to the node n1. A new Pod on n1 makes the decision
+invalid, even if n1 has room for both. A new Pod on n2 does not, unless that Pod has anti-affinity or is a
+member of the gang. A new node does not either, even if it would suit the gang better. If rules about other
+Pods apply to the gang, all these events make the decision invalid.
 """
 
 from typing import TYPE_CHECKING, assert_never
@@ -25,6 +35,7 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
     Pods and child groups matter only if members are running already. `state` is the State before the event,
     no older than the decision's snapshot.
     """
+    # The anti-affinity of another Pod can forbid a whole zone, also to Pods that have no rules themselves.
     if _adds_anti_affinity(event.payload, state) or (
         decision.rules and _affects_inter_pod_rules(event.payload)
     ):
@@ -68,6 +79,7 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
             | ev.CompositePodGroupDeleted()
         ) as changed:
             subject = f"{ev.kind_of(changed)}/{changed.key}"
+            # The group of a victim gives it its priority and disruption mode, and is not among `groups`.
             return subject not in decision.groups and not decision.victims
         case ev.NodesHeld() as held:
             return decision.nodes.isdisjoint(room.node for room in held.room)
@@ -149,6 +161,7 @@ def _adds_anti_affinity(payload: ev.Payload, state: State) -> bool:
         case ev.PodAdded() | ev.PodUpdated() as put:
             if put.node is None or put.object is UNSET:
                 return False
+            # A search of the bytes saves parsing the Pod. A false match only costs another attempt.
             return b'"podAntiAffinity"' in bytes(put.object)
         case ev.Added() | ev.Updated() | ev.Deleted() | ev.PodDeleted() | ev.SchedulerConfigured():
             return False

@@ -3,6 +3,15 @@
 A cycle tries one entity of the queue: a single Pod, or a tree of groups with all its pending Pods. The policy
 chooses the entity, and `decide_for` makes the attempt. The caller commits the decision.
 
+An attempt places Pods on a scratch copy of the node usage, and never changes the State. Its batch begins with
+GroupAttempted, also if nothing fits. All bindings of the attempt are in that batch, so the log never has a
+part of a placement. An attempt binds or evicts, but never does both: a preemptor only gets nominated nodes,
+and a later attempt binds it.
+
+For example, a node has 4 cpu, and a gang has three Pods of 2 cpu. With a minCount of 2, the batch is
+GroupAttempted and two PodBound, and the third Pod stays pending. With a minCount of 3, the same two Pods fit,
+but the batch is only GroupAttempted.
+
 The same State and time give the same bytes on every machine: every node is evaluated, and between equal
 scores the smaller node name wins. Source: kube-scheduler 1.37, `schedule_one` and `schedule_one_podgroup`;
 KEP-4671.
@@ -174,6 +183,7 @@ def _try_with_placement_preferences(
         is_too_costly = must_be_cheap and count_new_victims(other) > count_new_victims(baseline)
         return bool(other.bindings or (other.victims and not is_too_costly))
 
+    # Each set of nodes contains the set before it, so a bisection finds the first set that has room.
     first = bisect_left(preferences, True, key=has_room)
     return try_by(preferences[first]) if first < len(preferences) else baseline
 

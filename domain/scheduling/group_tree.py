@@ -4,6 +4,12 @@ The attempt is a recursion. `_schedule_group` chooses the nodes that a group may
 places its members, or calls `_schedule_group` for its children. After a success the members stay assumed in
 the node usage, so the next group sees what is left. After a refusal the node usage is as it was before.
 
+The recursion is greedy: a group takes all members that fit, and gives none back for a later sibling. For
+example, a node has 4 cpu, and a composite needs both its children. Each child has a minCount of 1. Child `a`
+has four Pods of 1 cpu, and child `b` has one. `a` takes the whole node, so `b` fails, and the composite with
+it. With `siblings: lean`, a second pass gives each child its minimum first. Then `a` gets three Pods, and `b`
+gets one.
+
 A group with a topology constraint must be tried in each domain, and the best domain is chosen. There are
 three ways to do that (`_schedule_in_best_domain`), with the same result: by counting (`survey_domains`), in
 all domains at once (`try_all_domains_at_once`), or, where members or rules are of many kinds, in one domain
@@ -255,6 +261,7 @@ def _schedule_group(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False
     if branch.group.topology_key is not None:
         return _schedule_in_best_domain(branch, usage)
     outcome = _try_on_all_nodes(branch, usage)
+    # Without a constraint, the message counts all nodes as one placement.
     if outcome.status is GroupStatus.UNSCHEDULABLE and not alone:
         outcome.text = texts.no_placement_text(1, outcome.text)
     return outcome
@@ -371,6 +378,7 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         can_succeed = (
             check_quorum(minimum, outcome.scheduled, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
         )
+    # A refused composite gives back what its successful children have taken.
     if not can_succeed:
         if outcome.status is not GroupStatus.ERROR:
             outcome.status = GroupStatus.UNSCHEDULABLE

@@ -7,6 +7,14 @@ and host ports. With such rules, the topology counts of its Pods are checked, to
 for units that change one of these counts. If the preemptor has claims, the plugins about those are asked
 again for each unit with volumes (`PreemptorClaims`).
 
+The preemptor's Pods never move here, and no decision about a unit is revised. After each step, those Pods fit
+beside all units that have stayed so far. So each victim was in the way when its turn came, but the victims
+need not be few. Units whose eviction would violate a PodDisruptionBudget get their chance before all others.
+
+For example, a node of 8 cpu runs Pods of 4, 2 and 2 cpu, in falling order of priority. A preemptor of 3 cpu
+leaves 5 for them. The Pod of 4 stays, which leaves 1. So both Pods of 2 are victims, although the eviction of
+the Pod of 4 alone would have been enough.
+
 Source: kube-scheduler 1.37, framework/preemption.
 """
 
@@ -113,6 +121,7 @@ class PreemptorNodes:
         return unit.has_pod_on(self._names)
 
     def reprieve_if_preemptor_fits(self, pods: ShapesOnRows) -> bool:
+        # A unit stays whole or not at all, so its Pods are subtracted from copies first.
         left: dict[int, dict[int, int]] = {}
         for shape, row in pods:
             if row not in self._left:
@@ -335,6 +344,7 @@ def victims_left_after_reprieve(
     Without an `order`, units that would violate a budget come first, then the more important units.
     """
     ranked = sorted(units, key=DisruptionUnit.importance_key)
+    # The sort is stable, so the violators and the others each keep the order of importance.
     chances = sorted(ranked, key=lambda unit: unit.name not in violators) if violators else ranked
     victims = {unit.name for unit in (order(ranked) if order else chances) if not can_stay(unit)}
     return [unit for unit in ranked if unit.name in victims]

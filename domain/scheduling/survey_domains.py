@@ -6,6 +6,13 @@ number of them that fit in a domain is the sum over its nodes, whichever nodes t
 alone follows whether the group gets its minCount, and how many members are placed (`predict_outcome`). The
 members are placed for real only in the domain that is chosen.
 
+For example, a gang needs three Pods of 3 cpu in one rack. The nodes of rack r1 have 5 and 5 cpu free, so 1 +
+1 Pods fit. The nodes of r2 have 6 and 3 free, so 2 + 1 fit. Only r2 is tried, although r1 has more free cpu.
+
+The survey only saves time. Its outcome for a domain must equal that of a real trial there, including the
+numbers in the message of a refusal. So a change to the quorum rules of the cycle needs the same change in
+`predict_outcome`.
+
 The sums are a cache (`PodCapacity`), which follows the nodes that have changed. So groups after the first one
 cost about one trial, not one for each domain. A group whose members differ in shape is tried in all
 domains at once (`try_all_domains_at_once`).
@@ -147,6 +154,7 @@ def _predict_pod_group(branch: GroupToTry, places: int) -> PredictedOutcome:
     placed = min(count, places if branch.most is None else min(places, branch.most))
     scheduled = branch.bound + placed
     if scheduled < minimum:
+        # The cycle gives up as soon as one member fewer remains than the group still lacks.
         return PredictedOutcome(False, 0, scheduled, minimum - scheduled - 1, misfit=True)
     return PredictedOutcome(True, placed, scheduled, 0)
 
@@ -240,6 +248,7 @@ def _place_in_each_domain(
     last = len(domains.rows) - 1
     taken = np.zeros(len(domains), dtype=np.int64)
     while True:
+        # `domains.rows` lists the nodes domain by domain. A node without room scores -1.
         scores = np.where(open_, points, -1)[domains.rows]
         # The best node of each domain: score and place in one number, the larger for an earlier place.
         best = np.maximum.reduceat(scores * (last + 1) + np.arange(last, -1, -1), domains.starts)

@@ -8,6 +8,14 @@ That function alone would do to find the next entity: `_next_entity_by_search` d
 entity, and most of them can only be tried after some change. `Queue` has indexes, so that neither a
 decision nor an event costs anything for entities that it does not concern.
 
+The indexes must always give the entity that the search would give. So whatever changes a field of an entity
+from outside must call `Queue.put` afterwards.
+
+For example, a gang is refused for lack of a node. It is in the lane `backoff` until its `due_us`, and in
+`unschedulable` from then on, however long it waits. When a suitable node is added, `woken` gets the position
+of that event. That position is later than the snapshot of the attempt, so the gang is `active` as soon as its
+backoff is over.
+
 Source: kube-scheduler 1.37, scheduling queue. A refused entity is retried only after a change that could
 help it: docs/decisions/0008-a-rejected-gang-is-retried-only-after-a-relevant-change.md.
 """
@@ -223,8 +231,7 @@ class Queue:
         """By name, the newest last."""
         self.newest_version = 0
         self._untried: dict[str, int] = {}
-        """Entities that are due at once, by name, with their versions. They are not in `_ready`
-        yet: a group
+        """Entities that are due at once, by name, with their versions. They are not in `_ready` yet: a group
         whose Pods are created one by one is sorted in once, when the next entity is asked for."""
         self._ready: list[tuple[SortKey, int, str]] = []
         """A heap of the entities that are due, in the order in which they are tried."""
@@ -290,6 +297,7 @@ class Queue:
         if entity.verdict is LastOutcome.UNTRIED:
             return Lane.ACTIVE
         awake = self.is_woken(entity)
+        # A refused group is in backoff first, woken or not. A single Pod is in backoff only once it is woken.
         if now < entity.due_us and (awake or not entity.is_pod):
             return Lane.BACKOFF
         return Lane.ACTIVE if awake else Lane.UNSCHEDULABLE
@@ -359,6 +367,7 @@ class Queue:
 
     def _new_version(self, name: str) -> int:
         self.newest_version += 1
+        # Inserting the name anew keeps the dict in the order of versions, for `names_changed_since`.
         self._versions.pop(name, None)
         self._versions[name] = self.newest_version
         return self.newest_version

@@ -1,4 +1,17 @@
-"""Chooses the capacity that one gang would hold, and turns a logged hold into reservations on nodes."""
+"""Chooses the capacity that one gang would hold, and turns a logged hold into reservations on nodes.
+
+`holds.py` decides whether a gang holds. This module only finds where: on the nodes that are expected to have
+room first, if no new Pod starts there. The choice is for the gang's minimum, and is whole or empty
+(`NO_ROOM`). It never counts on capacity that is kept for lost Pods. Its end is the time at which the last Pod
+in its way is expected to end, or `HAS_ROOM` if no Pod is in its way.
+
+For example, three nodes of 8 GPUs each have one job of 1 GPU. These jobs have run for 30, 20 and 10 minutes.
+A gang needs two whole nodes. A job is expected to run as long again as it has run, so the choice is the two
+nodes with the younger jobs. It ends in 20 minutes.
+
+A hold that moved with every new estimate would drain no node. So `capacity_free_soonest` can be limited to
+the held nodes and to capacity that is free now.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -79,6 +92,7 @@ class HoldCandidate:
         self._closed = avoided_nodes.nodes_closed_by_device_errors(state, entity.namespace, forecast.now)
         refusals = avoided_nodes.node_refusals_of_job(state, entity)
         self._avoided = [each.node for each in refusals]
+        # The gang cannot do without the nodes that have refused it, so only current refusals count.
         if refusals and not self._choose_capacity_to_hold(None).room:
             self._avoided = [each.node for each in refusals if forecast.now < each.until_us]
 
@@ -296,6 +310,7 @@ class HoldBounds:
             return end
         forecast = Forecast(self._state, self._now, priority=least.priority)
         domains = None if least.topology_key is None else usage.columns.domains(least.topology_key)
+        # The gang can start without `spare` Pods. At best, all of these have the shape that is checked.
         spare = sum(count for _, count in least.counts) - least.needed
         for shape, count in least.counts:
             if count > spare:

@@ -7,6 +7,12 @@ attempt.
 A hold leaves capacity idle, so a gang must earn it by waiting. The time that a gang has waited is its credit.
 A hold is "in time" if the credit is at least `holdFactor` times the expected time until the nodes are free.
 
+For example, with the default `holdAfter` of 12 hours and `holdFactor` of 4, a gang has waited 12 hours for
+one node. The job on that node has run for 2 hours, so it is expected to run 2 more (`expected_ends`). 4 times
+2 hours is within the credit, so the gang holds the node. If the job still runs 80 minutes later, 4 times its
+expected time exceeds the credit, and the hold ends. Had the job run for 5 hours, no hold would have begun. A
+hold evicts no Pod, and does not stop a higher priority.
+
 The review takes the gangs by priority and age. Under the order `fair`, namespaces take turns: a gang counts
 as overdue no longer than since the last holder of its namespace started. The first of these rules applies:
 
@@ -230,6 +236,7 @@ def _hold_review_valid_at(state: State, now: int) -> "_HoldReview":
     """Return the cached `_HoldReview` for `now`, made at the latest event or expired timer."""
     stamp = state.position, state.queue.newest_version
     reviews = state.cached(_hold_review_valid_at, stamp, lambda: [_HoldReview(state, state.at)])
+    # Each review names the next time at which its result may change, and the next review is made then.
     while reviews[-1].now < now and (timer := reviews[-1].next_change_time) is not None and timer <= now:
         reviews.append(_HoldReview(state, timer))
     return next((each for each in reversed(reviews) if each.now <= now), reviews[0])
@@ -296,6 +303,7 @@ class _HoldReview:
         if (bounds := self._bounds.get(of_class)) is None:
             bounds = HoldBounds(self._state, self.now, of_class.rounded, self.kept_capacity_closed_to(entity))
             self._bounds[of_class] = bounds
+        # The bounds are optimistic: no gang of the class can use more nodes, or get them sooner.
         if self._holders and not (bounds.eligible_nodes & ~self._holders_contested_nodes()).any():
             return True
         if (end := bounds.earliest_free_time) == NEVER:

@@ -1,5 +1,14 @@
 """Keep capacity for the Pods that a gang or a service expects: replacements, and followers.
 
+A controller needs time to replace a Pod. If another job took the capacity meanwhile, the rest of the gang
+would use its nodes in vain. So the State has a vacancy for each expected Pod, and this module turns the
+vacancies into reservations. Unlike a hold, such a reservation is not logged: it follows from the State and
+the time. It evicts no Pod, and a higher priority may take the capacity.
+
+For example, a gang runs on n0 and n1, and another job of its priority waits for a node. The member on n1
+fails. A replacement that comes within `holdForLostMember`, by default 2 minutes, gets n1. If none comes, the
+waiting job gets n1 when that time is over.
+
 The capacity of a lost member is kept on its old node. If that node is gone or no longer takes such a Pod,
 another node is reserved. That reservation outlasts `holdForLostMember` while a member of the gang is pending,
 since the other members use their nodes in vain until then. No capacity is kept for Pods that their Job or
@@ -156,6 +165,7 @@ def _plan_keeping_previous_nodes(
         # Until `expires` the gang counts on a place. Afterwards it only keeps what is left of its own nodes.
         expires = (each.since_us if replaced is None or each.node is None else replaced) + keep_us
         kept_until = expires if each.node is None else max(expires, last_chance or 0)
+        # No time limit applies while some members run, and a pending member needs another node.
         until = None if has_pods and job.root is not None and needs_another else kept_until
         if until is None or now < until:
             plan.times.append(
@@ -169,6 +179,7 @@ def _plan_keeping_previous_nodes(
             is_left_to_it = now < kept_until and node not in held and node not in refusing
             if node_is_usable and (is_certain or is_left_to_it):
                 plan.shares.append(NodeReservation(node, each.shape, 1))
+                # A node that is not certain is open to the holds of gangs with a higher priority.
                 plan.yielding.update(() if is_certain else [node])
             if needs_another and (until is None or now < expires):
                 plan.elsewhere[each.shape] += 1

@@ -3,6 +3,16 @@
 Free capacity is used first. Each node then offers the cheapest victims that let one more Pod fit. The offer
 with the fewest GPUs for each Pod gained is taken, until all Pods fit. A victim with Pods on several nodes
 gains on all of them. A group that needs one topology domain is planned in each, and the cheapest plan wins.
+
+Violations of PodDisruptionBudgets rank before GPUs, and run time breaks ties. An offer gains at most as many
+Pods as are still lacking. For example, a gang lacks two whole nodes. The job `wide` has 3 GPUs on each of two
+nodes, and is evicted only as a whole. The job `small` has 4 GPUs on a third node. `wide` costs 6 GPUs for two
+Pods and `small` costs 4 for one, so `wide` is evicted. If the gang lacks only one node, `wide` costs 6 for
+one Pod, so `small` is evicted.
+
+At each step, `VictimPlan.free` is what the changed nodes have left without the victims and with the planned
+Pods. No victim is taken back here. So a plan has enough resources, but may have needless victims, and may
+fail a filter.
 """
 
 import heapq
@@ -86,6 +96,7 @@ class VictimCosts:
                     if (started := pod.started_us) is not None and started < now:
                         run_us += now - started
                 else:
+                    # The -1 sorts terminating Pods before all other units, so they get the first numbers.
                     rows.append((-1, 0, _LOWEST, pod.key, unit._replace(pods=(pod,))))
                     pods = tuple(other for other in pods if other is not pod)
             if pods:
@@ -300,6 +311,7 @@ class FreeResources:
         for row in demand.rows.intersection(free):
             cleared[row] = free[row]
         np.add.at(cleared, on, back)
+        # A Pod must go in any case if it alone keeps the preemptor off its otherwise cleared node.
         if_it_stays: AmountArray = cleared[on] - back
         must_go = pods[demand.count_fitting_by_row(if_it_stays) == 0]
         sums = [np.zeros(len(cleared), dtype=shares.dtype) for shares in self._shares]
@@ -481,6 +493,7 @@ class VictimPlanner:
             else:
                 slack = left
         victims = costs.with_whole_gangs(needed, plan.tally) - plan.victims
+        # A victim with Pods on several nodes can make room on the other nodes, too.
         if any(len(resources.freed_by_evicting_unit(unit)) > 1 for unit in victims):
             gain = resources.count_gained_pods(
                 demand, plan.free, resources.free_after_eviction(plan.free, victims)

@@ -1,11 +1,23 @@
 """The rule that merges the signs of a job and of its Pods into the job's stops.
 
+One stop leaves many signs: a node is lost, its Pod is deleted, the peers time out, and an operator restarts
+the job. The user wants one stop with the first cause, and not four.
+
 1. The signs of each Pod become incidents: each failure of a container, and at most one disruption, which
    ends the Pod. A sign about the whole job is an incident, too.
 2. In the order of time, an incident is a part of the last stop, or begins the next stop.
 3. The deletions that these stops do not explain become incidents too, if they have stopped the job
    (`deletions.py`). Step 2 is then repeated.
 4. What a counter shows beyond these stops is counted without a date.
+
+An incident belongs to at most one stop, and a Pod or container goes down at most once in a stop. The delay of
+an incident counts from the first incident of the stop, so a long series of failures does not become one stop.
+That first incident also gives the cause, unless it is a plain eviction that a later sign shows to be a
+preemption.
+
+For example, the node of Pod `a` is lost, and Pod `b` exits with an error five minutes later. If the job has
+no other Pod, that is one stop: `b` has waited for its lost peer. If a third Pod runs on, the Pods count as
+independent, and the exit of `b` is a second stop.
 """
 
 from bisect import bisect_left, bisect_right
@@ -81,6 +93,7 @@ class _LifeIndex:
         self._bindings = [life.bound or 0 for life in self.lives]
         self._by_end = sorted(self.lives, key=_end_of)
         self._starts = sorted(start for life in self.lives if (start := _start_of(life)) is not None)
+        # Entry i has the two lives that end last among the first i by binding, on different nodes.
         self._longest = list(accumulate(self.lives, _two_longest_on_different_nodes, initial=list[PodLife]()))
 
     def has_binding(self, after: int, until: int) -> bool:
@@ -359,6 +372,7 @@ def _is_part_of_stop(incident: _Incident, first: _Incident, index: _LifeIndex) -
     """
     cause = incident.sign.cause
     delay = incident.at - first.at
+    # A Pod that was bound after the stop began belongs to the next run.
     if incident.life is not None and (incident.life.bound or 0) > first.at:
         return False
     has_restarted = index.has_binding(first.at, incident.at - 1)
@@ -371,10 +385,12 @@ def _is_part_of_stop(incident: _Incident, first: _Incident, index: _LifeIndex) -
         return delay == 0  # the job ran until this deletion, so an earlier stop was over
     if incident.sign.detail == StopDetail.DELETION and delay <= _SAME_STOP_US and not has_restarted:
         return True
+    # An operator or a queue may react only after the grace period of the lost Pod.
     if cause in _REACTIONS:
         has_lost_pod = first.life is not None and not first.is_in_place
         patience = SLOW_END_US if has_lost_pod else _SAME_STOP_US
         return delay <= patience and not index.has_binding(first.at, incident.at - _SAME_MOMENT_US)
+    # What is left is a disruption from outside, which a failure of the job cannot have caused.
     if first.sign.cause in FAILURES:
         return False
     if cause is first.sign.cause and cause not in PREEMPTIONS and _have_same_node(incident, first):

@@ -1,6 +1,22 @@
 """Blame by trial: undoes changes, the newest first, until the job passes a judge.
 
-An undoing that leaves the job worse off is skipped.
+To undo all changes would return to a cluster that may have had other faults, since some changes were repairs.
+So a trial measures the obstacles of the job, each with its size, and an undoing that only leaves the job
+worse off is skipped. The search has four steps:
+
+1. Undo the changes in batches, until the job could start. A batch that does harm is halved.
+2. If the job still cannot start, apply those changes again that prove to be helpful. Another obstacle may
+   have hidden their worth in step 1.
+3. If the job still cannot start, try to undo only one change: each in turn whose undoing has shown a new
+   obstacle.
+4. Leave out the undone changes that the start does not need (`minimal_subset`).
+
+Changes are blamed only if a trial without exactly those changes has passed the judge. If no trial passes, no
+change is blamed. An update can be undone only together with the later changes that have overwritten it.
+
+For example, a job needs 24 GPUs. First a node leaves its pool, and then its quota is raised from 8 to 24.
+Undoing the newer change adds a lack of quota, so that change stays. Undoing the node's label lets the job
+start, so only the label is blamed.
 """
 
 from collections import Counter
@@ -148,6 +164,7 @@ class _BlameSearch:
         for batch in self._undone_by_topic():
             self._keep_if_better(batch)
         self._try_turning_points_alone()
+        # The indexes put the newest change first, so a newer change is blamed rather than an older one.
         needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
         return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
 
@@ -157,6 +174,7 @@ class _BlameSearch:
         if before is None or before.can_start:
             return
         after = self._outcome(self._undone.union(batch))
+        # Counters compare as multisets: no obstacle is new, and none has grown.
         if after is not None and after.obstacles <= before.obstacles:
             self._undone = self._undone.union(batch)
         elif len(batch) > 1:

@@ -4,6 +4,17 @@ A job that is refused or lacks quota is checked again on a copy of the cluster, 
 ended. Services and stalled jobs stay. A job that uses nodes or quota, but has not started, ends there only
 if it passes the same test. No step depends on a deadline or on the level of detail.
 
+The jobs that have not started can depend on each other, so `EndsOfOtherJobs` makes a series of copies. Each
+copy also lacks the jobs that would start on the copy before it. The series ends when no further job would
+start. So two half-started gangs that need each other's nodes stay on all copies of the series.
+
+The outlook is `stuck` only if the cause is certain. It is `unknown` if the cluster contradicts the cause, if
+a job in the way may or may not end, or if the scheduler may only have missed a placement.
+
+For example, a job needs 6 of a node's 8 cpu, and another job uses 4. If a service uses 2 more, the job fits
+on the copy, and its outlook is `waiting`. If the service uses 3, the outlook is `stuck`, although the job
+lacks cpu today in both cases.
+
 A small copy is tried first. It can only show that the job waits, and gives the same answer at a lower cost.
 """
 
@@ -109,6 +120,7 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
         return Prospect(Outlook.WAITING)
     if not main.needs_change:
         return Prospect(Outlook.UNKNOWN)
+    # A copy would add nothing: the cause is permanent, is not modelled, or is no lack of nodes or quota.
     if not main.needs_test_of_waiting:
         return _prospect_of_lasting_cause(main, findings)
     found = _test_on_small_copy(case, findings, main) or _test_on_copies(case, findings, main)
@@ -290,6 +302,7 @@ class EndsOfOtherJobs:
         for copy in self._copies_with(job):
             if (found := test(copy)).outlook is Outlook.WAITING:
                 return found
+        # The job is stuck only if it also stays so when the jobs end whose end is in doubt.
         hopeful = self._hopeful_copy(job) if found.outlook is Outlook.STUCK else None
         if hopeful is not None and test(hopeful).outlook is not Outlook.STUCK:
             return found._replace(outlook=Outlook.UNKNOWN)
