@@ -71,6 +71,12 @@ def test_an_index_decides_which_member_a_replacement_continues():
     assert [[each.name for each in member] for member in members_of(pods)] == [["a"], ["b", "c"]]
 
 
+def test_a_new_pod_replaces_a_failed_member_but_not_a_succeeded_member():
+    pods = [pod("done", 0, 1, 5, has_succeeded=True), pod("failed", 0, 1, 6), pod("c", 7), pod("d", 8)]
+    members = [[each.name for each in member] for member in members_of(pods)]
+    assert members == [["done"], ["failed", "c"], ["d"]]
+
+
 @given(
     st.lists(st.tuples(st.integers(0, 20), st.integers(0, 5), st.integers(1, 15)), max_size=8),
     st.integers(1, 4),

@@ -3,10 +3,15 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from ganger.cli.text.why import render_why
+from ganger.domain.findings.edits import PutObject
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.search_context import combine_remedies
 from ganger.why.counterfactuals.trials import needed_parts
+from ganger.why.remedies.needless_parts import without_needless_parts
 from support.objects.job_objects import new_job
 from support.objects.trees_of_jobs import ROOT, child, node, root
 from support.paths import DATA
@@ -40,6 +45,33 @@ def test_parts_stay_when_the_budget_ends(trials):
     kept = needed_parts(range(7), has_same_result)
     assert {1, 4} <= set(kept)
     assert kept == (1, 4) or trials < 8
+
+
+@pytest.mark.parametrize(
+    ("victims_without_node", "kept"),
+    [
+        pytest.param((), ("Job/team/train",), id="no victim"),
+        pytest.param(("team/a",), ("Job/team/train",), id="the same victim"),
+        pytest.param(("team/a", "team/b"), ("Job/team/train", "Node/new"), id="a further victim"),
+        pytest.param(("team/b",), ("Job/team/train", "Node/new"), id="another victim"),
+    ],
+)
+def test_a_part_stays_if_the_job_would_evict_other_pods_without_it(victims_without_node, kept):
+    """The job starts whenever it is activated. The new node only decides which Pods it evicts."""
+
+    def part(kind, subject):
+        return Remedy(kind=kind, phrase=(subject,), subjects=(subject,), edits=(PutObject({}),))
+
+    def verify(remedy):
+        victims = ("team/a",) if "Node/new" in remedy.subjects else victims_without_node
+        return replace(remedy, proved="Job/team/train" in remedy.subjects, evicts=victims)
+
+    whole = verify(combine_remedies(part(Fix.ACTIVATE, "Job/team/train"), part(Fix.ADD_NODES, "Node/new")))
+    finding = Finding(
+        code="queue.deactivated", status=Effect.BLOCKS, summary=(), clauses=(), remedies=(whole,)
+    )
+    (reduced,) = without_needless_parts(None, [finding], [whole], verify)
+    assert [remedy.subjects for remedy in reduced.remedies] == [kept]
 
 
 @pytest.mark.slow
