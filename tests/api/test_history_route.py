@@ -59,7 +59,8 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     assert first["text"] == (
         "waited 2m: Unschedulable: it needs room for 120 Pods of 1 cpu, and its nodes have room for 117; "
         "4 failed attempts; 2 later jobs started first; "
-        "Pod other/zz1 had the room longest (2m); it started after Pod other/zz1 and 1 more freed room"
+        "Pod other/zz1 used the needed resources longest (2m); "
+        "it started after Pod other/zz1 and 1 more freed room"
     )
     assert "; in its way: Pods other/zz1, other/zz2; overtaken by Pod other/zz0" in first["details"]
     assert "Insufficient cpu" in first["details"]

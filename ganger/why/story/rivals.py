@@ -101,7 +101,7 @@ class Rivals:
                 del self.overtakers[job, uid]
 
     def summary_clauses(self) -> Iterator[Phrase]:
-        """Yield how many later jobs started first, and which job had the room longest, by GPU-hours."""
+        """Yield how many later jobs started first, and which job used the resources longest, by GPU-hours."""
         at_least = "at least " if self.is_cut_off else ""
         if self.overtakers:
             yield (f"{at_least}{count_noun(len(self.overtakers), 'later job')} started first",)
@@ -110,7 +110,7 @@ class Rivals:
                 longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
                 hours = self.usage[job] // (3600 * SECOND) if is_gpu(self.resource) else 0
                 used = f"{format_two_units(self.lengths[job])}{f', {hours:,} GPU-hours' if hours > 1 else ''}"
-                yield Ref.parse(job), f" had the room{longest} ({at_least}{used})"
+                yield Ref.parse(job), f" used the needed resources{longest} ({at_least}{used})"
 
     def clauses_naming_jobs(self) -> Iterator[Phrase]:
         for words, jobs in zip(

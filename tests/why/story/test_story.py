@@ -102,7 +102,7 @@ def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
     assert world.texts()[3] == (
         "waited 19m10s: Unschedulable: it needs room for 2 Pods of 1 cpu, and its nodes have room for 1; "
         "3 failed attempts; 2 later jobs started first; "
-        "Pod long had the room longest (16m40s); it started after Pod last freed room"
+        "Pod long used the needed resources longest (16m40s); it started after Pod last freed room"
     )
 
 
@@ -177,7 +177,7 @@ def test_the_job_that_had_the_room_longest_goes_by_gpu_hours(world):
     world.apply(node("n", gpu=9), pod("small", gpu=1), pod("large", gpu=8), wait=1)
     world.apply(group("g", 1), pod("a", gpu=9, group="g"), wait=3600)
     world.delete(POD, "large", wait=3600)
-    assert "Pod large had the room longest (1h, 8 GPU-hours)" in world.story().items[-1].facts
+    assert "Pod large used the needed resources longest (1h, 8 GPU-hours)" in world.story().items[-1].facts
 
 
 def test_deleted_composite_still_reports_its_missing_quorum(world):
@@ -314,7 +314,7 @@ def _check_waits(items, own, log):
     urgent = {each["metadata"]["uid"] for each in pods if each["spec"].get("priorityClassName")}
     for row in rows:  # a higher priority does not overtake
         ends = (e for e in own if e.position > row.position and isinstance(e.payload, ev.PodBound))
-        if "it started" not in row.text or "had the room" not in row.text:
+        if "it started" not in row.text or "used the needed resources" not in row.text:
             continue
         begin, end = log[row.position - 1], next(ends)
         if any(
