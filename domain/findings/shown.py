@@ -32,6 +32,19 @@ class ShownWarning(ShownQuote, frozen=True, kw_only=True):
     """The subjects of the objects about which the same was said."""
     last: str
     """When the program last said so, in RFC 3339. Empty if it gave no time."""
+    condition: str | msgspec.UnsetType = msgspec.UNSET
+    """The failed condition, as in `Available=False`. Left out for an Event."""
+
+    @property
+    def title(self) -> str:
+        """The reason, after the condition if there is one: `Available=False (MinimumReplicasUnavailable)`."""
+        if not self.condition:
+            return self.reason
+        return (
+            self.condition
+            if self.condition.startswith(f"{self.reason}=")
+            else f"{self.condition} ({self.reason})"
+        )
 
 
 class ShownShortage(msgspec.Struct, frozen=True, kw_only=True):
@@ -172,20 +185,22 @@ def _render_shortage(shortage: NodeShortage | QuotaShortage) -> ShownShortage:
     )
 
 
-def render_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) -> tuple[ShownWarning, ...]:
-    """Render `warnings` in their order. Equal messages about several objects are merged."""
-    same: dict[tuple[str, str], tuple[Quoted, dict[str, None]]] = {}
-    for about, quote in warnings:
-        same.setdefault((quote.reason, quote.message), (quote, {}))[1][
-            audience.mask_subject(about.subject)
-        ] = None
+def render_warnings(
+    warnings: Iterable[tuple[Ref, Quoted, str]], audience: Audience
+) -> tuple[ShownWarning, ...]:
+    """Render (object, message, condition) in their order. Equal messages about several objects are merged."""
+    same: dict[tuple[str, str, str], tuple[Quoted, dict[str, None]]] = {}
+    for about, quote, condition in warnings:
+        _, objects = same.setdefault((condition, quote.reason, quote.message), (quote, {}))
+        objects[audience.mask_subject(about.subject)] = None
     return tuple(
         ShownWarning(
             **msgspec.structs.asdict(render_quote(said)),
             objects=tuple(objects),
             last=rfc3339(said.last) if said.last else "",
+            condition=condition or msgspec.UNSET,
         )
-        for said, objects in same.values()
+        for (condition, _, _), (said, objects) in same.items()
     )
 
 

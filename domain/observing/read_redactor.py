@@ -49,6 +49,8 @@ from ganger.domain.workloads.trimming.declaration import (
     TOPOLOGY_ANNOTATIONS,
     FieldContent,
     Fields,
+    ReadKind,
+    fields,
     merged_fields,
 )
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
@@ -127,7 +129,7 @@ class ReadRedactor(Redactor):
         manifest = msgspec.json.decode(payload.object)
         if declared is AUTOSCALER_STATUS:
             manifest["status"] = status_without_messages(manifest)
-        kept = merged_fields(STATUS_CONDITIONS, declared.kept)
+        kept = _fields_with_failed_conditions(declared, manifest)
         redacted = self._redact_by_field_rule(
             manifest,
             {**kept, SUMMARY: FieldContent.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}},
@@ -320,6 +322,14 @@ class ReadRedactor(Redactor):
             return False
         is_native = name in _KINDS or _NATIVE_RESOURCE.fullmatch(name) is not None
         return is_native or word in self.resources or name in self.resources
+
+
+def _fields_with_failed_conditions(declared: ReadKind, manifest: Mapping[str, Any]) -> Fields:
+    """Return the fields to keep. The type and reason of a condition that no reader knows can have a name."""
+    as_texts = fields(status=fields(conditions=fields(type=FieldContent.TEXT, reason=FieldContent.TEXT)))
+    if declared is POD_STATUS and manifest["status"].get("phase", "Running") == "Running":
+        return merged_fields(declared.kept, as_texts)
+    return merged_fields(merged_fields(STATUS_CONDITIONS, as_texts), declared.kept)
 
 
 def _has_reasons_in_message(verdict: VerdictObserved) -> bool:

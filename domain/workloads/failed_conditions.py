@@ -5,7 +5,7 @@ Kubernetes' API conventions leave the polarity of a condition to its author, so 
     ReplicaFailure  True                              failed: the type names a fault
     Suspended       False  JobResumed                 fine: the type names a mode, which can be on or off
     Progressing     False  ProgressDeadlineExceeded   failed: a mode, but its reason names a fault
-    StoreReachable  False  Timeout                    failed: any other type names something good
+    StoreReachable  False  NoAnswer                   failed: any other type names something good
 """
 
 import re
@@ -22,9 +22,12 @@ CONTAINERS_NOT_READY: Final = "ContainersNotReady"
 
 _TEXT_FIELDS: Final = ("type", "status", "reason", "message")
 _FAULT: Final = re.compile(
-    r"(?<!No)(?<!Not)(?:Fail|Error|Invalid|Stalled|Degraded|Exceeded|Evict|Preempt(?!i)|Denied|Reject|Refus"
-    r"|Blocked|Unavailable|Unhealthy|Unreachable|Missing|Lost|Broken|Fault|Problem|NotReady|NotFound)"
+    r"(?<!No)(?<!Not)(?:Fail(?!over)|Error|Invalid|Stalled|Degraded|Exceeded|Evict|Preempt(?!i)|Denied|Reject"
+    r"|Refus|Blocked|Unavailable|Unhealthy|Unreachable|Missing|Lost|Broken|Fault|Problem|NotReady|NotFound"
+    r"|Throttl|Pressure|OOM|Crash|Conflict|TimedOut|Timeout)"
 )
+_GOOD_ENDING: Final = re.compile(r"(?<!Not)(?:Ready|Available|Healthy|Free|Enabled|Allowed|Tolerant)$")
+"""The last word decides: `ErrorFree` names no fault."""
 _MODE: Final = re.compile(
     r"Suspend|Paus|Complete|Finish|Succe|Terminat|Restart|Progress|Reconcil|Updat|Upgrad|Running|Pending"
     r"|Waiting|Resiz|Scal|Target$|Unschedulable"
@@ -38,6 +41,10 @@ class FailedCondition(NamedTuple):
     type: str
     status: str
     said: Quoted
+
+    @property
+    def text(self) -> str:
+        return f"{self.type}={self.status}"
 
     @property
     def is_fault(self) -> bool:
@@ -61,7 +68,7 @@ def quote_condition(condition: Mapping[str, Any], by: str) -> FailedCondition:
 
 def _names_fault(word: str) -> bool:
     """Whether the type or the reason of a condition, such as `ReplicaFailure`, names a fault."""
-    return _FAULT.search(word) is not None
+    return _FAULT.search(word) is not None and _GOOD_ENDING.search(word) is None
 
 
 @lru_cache(maxsize=1024)

@@ -156,6 +156,10 @@ def test_a_healthy_job_gets_no_warning_of_its_start_and_no_old_warning(kind):
         ("ReplicaFailure", "True", "", True),
         ("ReplicaFailure", "False", "AllCreated", False),
         ("NoErrors", "True", "Checked", False),
+        ("ErrorFree", "True", "AllGood", False),
+        ("FailoverReady", "True", "StandbyUp", False),
+        ("Throttled", "False", "WithinLimits", False),
+        ("OOMDetected", "True", "", True),
         ("Suspended", "False", "JobResumed", False),
         ("Suspended", "True", "JobSuspended", False),
         ("Running", "False", "PyTorchJobRunning", False),
@@ -216,6 +220,33 @@ def test_a_restart_without_times_is_named(why, before):
     assert "container main of Pod train-1 has restarted 3 times" in told.unwrapped
 
 
+def test_a_new_pod_does_not_silence_the_later_warning_of_another_pod():
+    subject, (job, first, second), others = sample("Job.batch", runs=True)
+    objects = [*others, job, first, running(second, started=at(59.5)), clock(60)]
+
+    assert quoted(answer([*objects, warning(first, "Xid 79", at(60), at(5))], subject))
+    assert not quoted(answer([*objects, warning(first, "no peer", at(60), at(0.5))], subject))
+
+
+def test_a_warning_after_the_end_of_a_job_is_quoted_and_one_before_it_is_not():
+    subject, (job, *_), others = sample("Job.batch", runs=True)
+    job["status"] = {"conditions": [condition("Complete", "True", time=at(30))]}
+    events = [warning(job, "no upload", at(31)), warning(job, "slow", at(29), reason="Slow")]
+
+    assert quoted(answer([*others, job, *events], subject)) == {(subject, "no upload")}
+
+
+def test_conditions_with_one_reason_are_told_apart_by_their_types(why):
+    _, (job, *pods), others = sample("Job.batch", runs=True)
+    failed = (condition(each, "False", "CheckFailed", f"{each} broke") for each in ("Net", "Disk"))
+    job["status"] = {"conditions": list(failed)}
+
+    text = why([*others, job, *pods], "job/train", "-n", "team").unwrapped
+
+    assert "Net=False (CheckFailed): Net broke" in text
+    assert "Disk=False (CheckFailed): Disk broke" in text
+
+
 def test_a_refusal_in_a_condition_replaces_the_guess_that_the_operator_is_absent(why):
     _, (job, head, _), others = sample("RayCluster.ray.io", runs=True)
     for reason in ("FailedCreateWorkerPod", "Unheard"):
@@ -248,13 +279,14 @@ def test_a_warning_replaces_the_guess_that_pods_are_not_ready_only_if_they_are(i
 def test_redaction_covers_the_messages_of_conditions(kind):
     subject, own, others = sample(kind, runs=True)
     own = with_group_and_claim(own) if kind == "Job.batch" else own
-    _, messages = plant(own, "unmet", "Unheard")
+    _, messages = plant(own, "unmet", "Acme")
     file = BytesIO()
 
     with case_of([*others, *own], subject) as case:
         redact_log(case.cluster.log, file, codes={}, spool=BytesIO)
 
     assert b"acme" not in file.getvalue()
+    assert (b"Acme" in file.getvalue()) is (kind == "Job.batch")  # its reader needs the reasons of a Job
     assert file.getvalue().count(b'"status":"False"') == len(messages)
 
 

@@ -260,6 +260,13 @@ def hint_command(words: str, *, cluster: str | None = None) -> str:
     return f"{context.find_root().info_name} {words}{''.join(flags)}"
 
 
+def hint_command_at_same_moment(words: str) -> str:
+    """Return `hint_command(words)`. A further `why` also gets the `--at` of the running command."""
+    context = click.get_current_context(silent=True)
+    at = context.params.get("at") if context and words.startswith("why ") else None
+    return hint_command(words + _format_flag("--at", at))
+
+
 def _store_flag(name: str, value: str, default: str) -> str:
     """Format `--store` or `--cluster`; nothing if the next command has this value without the flag."""
     if value == (os.environ.get(f"GANGER_{name.upper()}") or default):

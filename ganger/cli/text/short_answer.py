@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.cli.console import STATUS_COLOURS
-from ganger.cli.source.flags import hint_command
+from ganger.cli.source.flags import hint_command_at_same_moment
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
 from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage
 from ganger.domain.findings.shortage import Horizon
@@ -197,7 +197,7 @@ def add_quoted_messages(
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_not_yet_shown(
-        answer, quotes, answer.summary if has_message else "", repeats_stops=room is None
+        answer, quotes, answer.summary if has_message else "", is_whole=room is None
     )
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
     if has_message and answer.summary:
@@ -211,7 +211,7 @@ def add_warnings_after_start(
     page: TextLines, answer: Explanation, room: LineBudget | None, *, exact: bool
 ) -> None:
     """Add what still complains about a job that has started, with the time of each message."""
-    warnings = warnings_not_yet_shown(answer, (), repeats_stops=room is None)
+    warnings = warnings_not_yet_shown(answer, (), is_whole=room is None)
     shown = warnings[: None if room is None else _MAX_WARNINGS_AFTER_START]
     dated = [
         (f"{about}, {format_past_time(answer, each.last, exact=exact)}" if each.last else about, each)
@@ -229,8 +229,9 @@ def _add_warnings(
     warnings: Sequence[tuple[str, ShownWarning]],
 ) -> None:
     for number, (about, each) in enumerate(warnings):
-        lead = f"{about}: {each.reason}: " if each.reason else f"{about}: "
-        _add_message(page, answer, room, "" if number else "Warnings", each.message, warning_lead=lead)
+        *leading, text = filter(None, (about, each.title, each.message))
+        lead = "".join(f"{part}: " for part in leading)
+        _add_message(page, answer, room, "" if number else "Warnings", text, warning_lead=lead)
 
 
 def _add_message(
@@ -309,7 +310,7 @@ def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
     yield from wrap_lines(describe_remedy(remedy), width, hang=2)
     for command in remedy.commands:
         program, _, words = command.partition(" ")
-        yield UnbrokenLine(f"  {hint_command(words) if program == 'ganger' else command}")
+        yield UnbrokenLine(f"  {hint_command_at_same_moment(words) if program == 'ganger' else command}")
 
 
 def _remedy_without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:

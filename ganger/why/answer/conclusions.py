@@ -151,7 +151,10 @@ def build_explanation(
         outlook=concluded.outlook,
         next_run_can_start=concluded.next_run_can_start,
         findings=mark_repeats(render_finding(each, audience) for each in concluded.findings),
-        warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
+        warnings=render_warnings(
+            ((each.about, each.said, each.condition) for each in concluded.warnings), audience
+        )
+        or UNSET,
         stops=render_stops(concluded.stops.known, audience),
         was_interrupted=concluded.stops.was_interrupted or UNSET,
         stop_summary=render_stop_summary(concluded.stops, audience),

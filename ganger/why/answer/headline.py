@@ -294,22 +294,22 @@ def without_side_remarks(message: str, answer: Brief) -> str:
 
 
 def warnings_not_yet_shown(
-    answer: Explanation, quotes: Iterable[ShownQuote], message: str = "", *, repeats_stops: bool = False
+    answer: Explanation, quotes: Iterable[ShownQuote], message: str = "", *, is_whole: bool = False
 ) -> list[tuple[str, ShownWarning]]:
     """Return the newest warning per reason whose text is not shown yet, labelled like `Pod a and 2 more`.
 
     Text counts as shown if it is in `quotes`, in `message`, or in an eviction that a finding quotes.
-    Warnings that only report a stop are left out, unless `repeats_stops`.
+    Warnings that only report a stop are left out. With `is_whole`, they stay, and so does each other message.
     """
     said = (each.said for each in findings_to_show(answer) if each.said)
     quotes = (*quotes, *(each for each in said if is_eviction_event(each.reason, each.message)))
     shown_texts = [
         text for each in (message, *(quote.message for quote in quotes)) if (text := _normalize_message(each))
     ]
-    by_reason: dict[str, list[ShownWarning]] = {}
+    by_reason: dict[tuple[str, str], list[ShownWarning]] = {}
     for each in answer.warnings or ():
-        if repeats_stops or not any(_reports_stop(each, stop) for stop in answer.stops):
-            by_reason.setdefault(each.reason, []).append(each)
+        if is_whole or not any(_reports_stop(each, stop) for stop in answer.stops):
+            by_reason.setdefault((each.title, each.message if is_whole else ""), []).append(each)
     warnings = []
     for same in by_reason.values():
         newest, text = same[0], _normalize_message(same[0].message)

@@ -13,7 +13,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 import msgspec
-from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
@@ -63,6 +62,8 @@ class ObjectWarning(NamedTuple):
     said: Quoted
     may_be_cause: bool = False
     still_holds: bool = False
+    condition: str = ""
+    """The failed condition that has the message, as in `Available=False`."""
 
 
 def current_warnings(case: Case) -> list[ObjectWarning]:
@@ -87,14 +88,25 @@ def current_warnings(case: Case) -> list[ObjectWarning]:
 
 def warnings_after_start(case: Case) -> list[ObjectWarning]:
     """Return the warnings of a job that has started: those that still hold, and the recent ones."""
-    job = case.job
-    if not job.bound or (job.parts and job.parts[0].facts and job.parts[0].facts.has_ended):
+    warnings = case.cached(current_warnings)
+    if not warnings:
         return []
-    settled = max(pod.started_us or pod.created_us for pod in job.bound) + _START_US
+    job = case.job
+    starts = {pod.subject: pod.started_us or pod.created_us for pod in job.pods}
+    facts = job.parts[0].facts if job.parts else None
+    end = facts and (facts.succeeded or facts.failed)
+    settled = end.since if end else max(starts.values(), default=0) + _START_US
+
+    def follows_start(warning: ObjectWarning) -> bool:
+        """A Pod's warning that began well after its own start is no effect of the start of other Pods."""
+        own_start = None if end else starts.get(warning.about.subject)
+        began_later = own_start is not None and warning.said.since > own_start + _START_US
+        return began_later or warning.said.last > settled
+
     return [
         each
-        for each in case.cached(current_warnings)
-        if each.still_holds or (each.said.last > settled and is_recent_warning(case, each.said))
+        for each in warnings
+        if (each.still_holds and not end) or (follows_start(each) and is_recent_warning(case, each.said))
     ]
 
 
@@ -119,7 +131,7 @@ def _owner_warnings(case: Case) -> Iterator[ObjectWarning]:
 def _part_condition_warnings(part: JobPart) -> Iterator[ObjectWarning]:
     is_live = not (part.facts and part.facts.has_ended)
     for each in part.failed_conditions:
-        yield ObjectWarning(part.ref, _with_message(each), each.is_fault and is_live, is_live)
+        yield ObjectWarning(part.ref, each.said, each.is_fault and is_live, is_live, each.text)
 
 
 def _group_warnings(case: Case, groups: Iterable[Group]) -> Iterator[ObjectWarning]:
@@ -239,13 +251,7 @@ def _event_warnings(about: Ref, quotes: Iterable[Quoted], since: int = 0) -> Ite
 
 
 def _condition_warnings(about: Ref, conditions: Iterable[FailedCondition]) -> Iterator[ObjectWarning]:
-    return (ObjectWarning(about, _with_message(each), still_holds=True) for each in conditions)
-
-
-def _with_message(condition: FailedCondition) -> Quoted:
-    """Return the condition's quote. Without a message, it says which condition has failed."""
-    message = condition.said.message or f"{condition.type}={condition.status}"
-    return replace(condition.said, message=message)
+    return (ObjectWarning(about, each.said, still_holds=True, condition=each.text) for each in conditions)
 
 
 def _normalize_kind(word: str) -> str:

@@ -183,7 +183,7 @@ def _next_step_text(reasons: Sequence[str]) -> str:
 
 
 def _quoted_warning_finding(case: Case, doubt: Finding) -> Finding | None:
-    for about, said, may_be_cause, _ in case.cached(current_warnings):
+    for about, said, may_be_cause, *_ in case.cached(current_warnings):
         if may_be_cause and names_cause(case, said):
             summary = (about, " has a warning")
             clause = (about, f" has the warning {said.reason}, and has made no progress since")

@@ -61,7 +61,7 @@ def fits_nowhere(pod):
 
 
 def installed(name, *states, replicas=None):
-    """Return a Deployment in the namespace `x9`, with a Pod in each of `states`."""
+    """Return a Deployment in the namespace `x9-system`, with a Pod in each of `states`."""
     replicas = len(states) if replicas is None else replicas
     spec = spec_of(restartPolicy="Always")
     fields = {"replicas": replicas, "template": {"spec": spec}, "status": {"replicas": replicas}}
@@ -72,7 +72,7 @@ def installed(name, *states, replicas=None):
         pod = thing("Pod", f"{name}-5d-{index}", spec=spec | {"nodeName": "n"})
         objects.append(state(owned(pod, replica_set)))
     for each in objects:
-        each["metadata"]["namespace"] = "x9"
+        each["metadata"]["namespace"] = "x9-system"
     return objects
 
 
@@ -123,6 +123,16 @@ def test_the_controller_of_another_system_is_not_blamed():
     assert answer([*full_volcano_queue(), *installed(KUEUE, crashes)], FIT).outlook == "waiting"
 
 
+@pytest.mark.parametrize(
+    ("name", "is_blamed"), [("volcano-scheduler", True), ("volcano-scheduler-exporter", False)]
+)
+def test_in_a_users_namespace_only_the_exact_name_is_blamed(name, is_blamed):
+    program = installed(name, crashes)
+    for each in program:
+        each["metadata"]["namespace"] = "lab"
+    assert (DOWN in dict(codes(answer([*full_volcano_queue(), *program], FIT)))) is is_blamed
+
+
 def test_a_deactivated_job_keeps_its_own_cause():
     objects = full_kueue_queue()
     next(each for each in objects if each["metadata"]["name"] == "job-fit")["spec"]["active"] = False
@@ -140,7 +150,7 @@ def test_a_controller_whose_pod_is_refused_has_that_cause():
     deployment, replica_set = installed(KUEUE, replicas=1)
     deployment["status"] = replica_set["status"] = {}
     hard = {"hard": {"pods": "0"}}
-    quota = thing("ResourceQuota", "none", namespace="x9", spec=hard, status=hard)
+    quota = thing("ResourceQuota", "none", namespace="x9-system", spec=hard, status=hard)
     told = answer([*full_kueue_queue(), deployment, replica_set, quota], FIT)
     assert told.findings[0].code == DOWN
     assert "ResourceQuota none" in told.findings[0].text
@@ -180,7 +190,7 @@ def test_a_tenant_learns_only_that_the_controller_is_down():
     with case_of([*full_kueue_queue(), *installed(KUEUE, crashes)], FIT) as case:
         told = why_job(case.cluster, case.ref, sees=Audience.for_tenant("team").sees)
     assert told.findings[0].summary == "Kueue's controller does not run"
-    assert not any(word in msgspec.json.encode(told) for word in (b"x9", b"OOM", b"memory limit"))
+    assert not any(word in msgspec.json.encode(told) for word in (b"x9-system", b"OOM", b"memory limit"))
 
 
 @pytest.mark.parametrize(("cluster", "name"), [PROGRAMS[0], PROGRAMS[1], PROGRAMS[3]])

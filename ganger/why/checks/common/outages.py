@@ -4,7 +4,8 @@ That needs proof: each replica of each installation has a lasting cause. A progr
 may run outside the cluster, or in a namespace that was not read.
 """
 
-from typing import NamedTuple
+import re
+from typing import Final, NamedTuple
 
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Fix, Remedy, Stage
@@ -14,6 +15,13 @@ from ganger.why.case.case import Case
 from ganger.why.checks.common.in_the_way import Obstacle, diagnose_obstacle
 from ganger.why.checks.common.installations import Installation, installations_in, were_all_pods_read
 from ganger.why.checks.started import is_pod_running
+
+_SYSTEM_NAMESPACE: Final = re.compile(r"system|kueue|volcano|\bkai\b|run-?ai")
+_OWN_NAME: Final = re.compile(
+    r"(?:kueue-controller-manager|volcano-(?:scheduler|controllers?)|kai-scheduler(?:-default)?)"
+    r"(?:-\w{1,10}-\w{1,5})?$"
+)
+"""The names that no other program has, of a Deployment or of its Pod. `binder` is not among them."""
 
 
 class Outage(NamedTuple):
@@ -47,9 +55,15 @@ def _find_outage(case: Case, program: OperatorSignature) -> Outage | None:
     installations = _installations_of(case, program)
     if any(is_pod_running(case, pod) for each in installations for pod in each.pods):
         return None
-    with_pods_first = sorted(installations, key=lambda each: not each.pods)
+    with_pods_first = sorted(filter(_is_surely_the_program, installations), key=lambda each: not each.pods)
     outages = [outage_of_installation(case, each) for each in with_pods_first]
     return outages[0] if outages and all(outages) else None
+
+
+def _is_surely_the_program(installation: Installation) -> bool:
+    """A user's Pod can be named like a program. So blame needs a system's namespace, or the exact name."""
+    ref = installation.ref
+    return bool(_SYSTEM_NAMESPACE.search(ref.namespace) or _OWN_NAME.search(ref.name))
 
 
 def _installations_of(case: Case, program: OperatorSignature) -> list[Installation]:
