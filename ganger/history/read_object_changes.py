@@ -288,7 +288,7 @@ class ObservedChangeDescriber:
             self._pods_with_conditions.remove(payload.uid)
             if isinstance(payload, ObjectGone):
                 pod = self._format_ref(Ref("Pod", ref.namespace, ref.name))
-                return ObservedChange(f"the failed conditions of {pod} are over")
+                return ObservedChange(f"the failed conditions of {pod} are over", turn=LifecycleChange.MINOR)
         if isinstance(payload, ObjectGone):
             turn = (
                 LifecycleChange.ENDED
@@ -311,7 +311,10 @@ class ObservedChangeDescriber:
             words = "; ".join(map(_describe_condition, manifest["status"]["conditions"]))
             pod = self._format_ref(Ref("Pod", ref.namespace, ref.name))
             self._pods_with_conditions.add(payload.uid)
-            return ObservedChange(f"{pod} has {words}", said=(POD_STATUS.name, words))
+            # A story leaves it out, since the history of a job lacks the end of these conditions.
+            return ObservedChange(
+                f"{pod} has {words}", said=(POD_STATUS.name, words), turn=LifecycleChange.MINOR
+            )
         if payload.kind == POD_STATUS.name:
             described = list(_describe_pod_problems(manifest["status"]))
             problems = frozenset(problem for problem, _ in described)
