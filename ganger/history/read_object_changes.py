@@ -268,7 +268,6 @@ class ObservedChangeDescriber:
         self._admissions = AdmissionDescriber(cluster)
         self._declared = DeclaredKinds(cluster)
         self._facts: dict[str, JobFacts] = {}
-        self._pods_with_conditions: set[str] = set()
         self._deleted_uids: set[str] = set()
         """A late Event about such a Pod implies nothing of another Pod with its name."""
 
@@ -284,11 +283,6 @@ class ObservedChangeDescriber:
         if not isinstance(payload, ObjectObserved | ObjectGone):
             return None
         ref = Ref.parse(subject_of_read_object(payload))
-        if payload.kind == POD_STATUS.name and payload.uid in self._pods_with_conditions:
-            self._pods_with_conditions.remove(payload.uid)
-            if isinstance(payload, ObjectGone):
-                pod = self._format_ref(Ref("Pod", ref.namespace, ref.name))
-                return ObservedChange(f"the failed conditions of {pod} are over", turn=LifecycleChange.MINOR)
         if isinstance(payload, ObjectGone):
             turn = (
                 LifecycleChange.ENDED
@@ -310,8 +304,7 @@ class ObservedChangeDescriber:
         if payload.kind == POD_STATUS.name and has_only_conditions(manifest["status"]):
             words = "; ".join(map(_describe_condition, manifest["status"]["conditions"]))
             pod = self._format_ref(Ref("Pod", ref.namespace, ref.name))
-            self._pods_with_conditions.add(payload.uid)
-            # A story leaves it out, since the history of a job lacks the end of these conditions.
+            # A story leaves it out, since a history lacks the end of these conditions.
             return ObservedChange(
                 f"{pod} has {words}", said=(POD_STATUS.name, words), turn=LifecycleChange.MINOR
             )
