@@ -14,6 +14,7 @@ from ganger.domain.findings.quota_shortage_words import describe_quota_shortage,
 from ganger.domain.findings.remedy_kinds import Fix as Fix  # whoever makes a Remedy needs it
 from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.findings.shortage import NodeShortage
+from ganger.domain.findings.shortage_resources import is_unlisted
 from ganger.domain.findings.shortage_words import describe_shortage, shortage_details
 
 
@@ -301,7 +302,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         is_whole_cause = self.needs_change and not shortage.runs_in_turn
         summary = describe_shortage(shortage) if is_whole_cause else self.summary
         row = shortage.rows[0]
-        resource = row.resource if row.usable else self.resource
+        resource = row.resource if row.usable and not is_unlisted(row.resource) else self.resource
         return msgspec.structs.replace(self, summary=summary, shortage=shortage, resource=resource)
 
     def with_endless_jobs(self, endless: EndlessJobs | None) -> "Finding":

@@ -85,7 +85,7 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     selector: str
     """The labels that the Pods select; empty if they select none."""
     gpus: tuple[str, ...]
-    """The accelerators that the Pods request. Without a selector, the nodes that list these are selected."""
+    """The accelerators and devices that the Pods request. Without a selector, these select the nodes."""
     usable: tuple[str, ...]
     """The selected nodes on which a Pod could run if they were empty."""
     closed: tuple[NodesWithTrait, ...]
@@ -105,6 +105,8 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     """If no node is selected, a sentence with the values that the labels have instead."""
     domains: tuple[str, ...] = ()
     """If no topology domain suits all rows, the domains that have a usable node for this row."""
+    lacks_pod_slots: bool = False
+    """Whether a selected node would have room for more of the Pods if its kubelet allowed more Pods."""
     holders: tuple[Holder, ...] = ()
     has_endless_jobs: bool = False
     """Whether Pods stay at best that a reader takes for running jobs: see `EndlessJobs`."""
@@ -175,6 +177,8 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     """The groups of a tree that must start together, with the Pods that each needs; empty with a `choice`."""
     unusable_elsewhere: tuple[NodesWithTrait, ...] = ()
     """The unusable nodes with which another topology domain might be enough."""
+    domains_elsewhere: tuple[str, ...] = ()
+    """The domains of these nodes."""
     ruled_out: "tuple[NodeShortage, ...]" = ()
     """The shortages of other domains that have room for the first row. Their first topology names them."""
     hopeless: "tuple[tuple[GangPart, NodeShortage], ...]" = ()

@@ -16,6 +16,7 @@ from ganger.domain.findings.shortage import (
     Topology,
     Unit,
 )
+from ganger.domain.findings.shortage_resources import amount_with_name, is_devices, is_host_port
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
 from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few, plural
@@ -65,7 +66,7 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
             yield from _node_details(shortage, row)
             yield from _holder_details(row.holders)
     for nodes in shortage.unusable_elsewhere[:MAX_TRAITS]:
-        yield (f"in another {shortage.topology[-1].noun}, {describe_nodes(nodes)}",)
+        yield (f"in {_other_domain_text(shortage)}, {describe_nodes(nodes)}",)
     yield from map(_describe_ruled_out_domain, shortage.ruled_out)
     for group, own in shortage.hopeless:
         yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
@@ -141,13 +142,17 @@ def _oversized_text(row: ShortageRow, where: str) -> str:
     node = f"node{kind}{where}"
     if not row.largest and row.resource == PODS:
         return f"1 Pod slot{per_pod}, and {POD_LIMIT_FIELD} is missing or 0 on every {node}"
+    if row.largest and is_host_port(row.resource):
+        return f"{row.resource}, which a DaemonSet uses on every {node}"
     if not row.largest:
         return f"{_amount_text(row.resource, request)}{per_pod}, and no {node} has any"
     if request > row.largest:
         asked, largest = format_amount_pair(row.resource, request, row.largest)
-        return f"{asked} {row.resource}{per_pod}, and the largest {node} has only {largest}"
+        usable = " that it can use" if is_devices(row.resource) else ""
+        return f"{asked} {row.resource}{per_pod}, and the largest {node} has only {largest}{usable}"
     asked, left = format_amount_pair(row.resource, request, row.largest_after_daemons)
-    return f"{asked} {row.resource}{per_pod}, and the largest {node} has only {left} beside its DaemonSets"
+    wanted = f"{amount_with_name(asked, row.resource)}{per_pod}"
+    return f"{wanted}, and the largest {node} has only {left} beside its DaemonSets"
 
 
 def _need_text(row: ShortageRow, horizon: Horizon) -> str:
@@ -160,7 +165,7 @@ def _need_text(row: ShortageRow, horizon: Horizon) -> str:
     if horizon is Horizon.IF_EMPTY:
         total = row.needed + row.placed
         if row.unit is Unit.NODES:
-            return f"{by_count(total, 'a node', f'{total} nodes')} with {row.selector or requests}"
+            return f"{by_count(total, 'a node', f'{total} nodes')}{_with_needed_traits(row)}"
         return f"room for {count_noun(total, 'Pod')} of {requests}{selector}"
     more = "more " if row.placed else ""
     if row.needed == 1 and not row.beside:
@@ -168,6 +173,13 @@ def _need_text(row: ShortageRow, horizon: Horizon) -> str:
     if row.unit is Unit.NODES:
         return f"{count_noun(row.needed, f'{more}node')} with {requests} free{selector}"
     return f"room for {count_noun(row.needed, f'{more}Pod')} of {requests}{selector}"
+
+
+def _with_needed_traits(row: ShortageRow) -> str:
+    """Return what tells the needed nodes from the others. Every node has every host port."""
+    if row.selector:
+        return _with_selector(row)
+    return _with_gpus(row) if is_host_port(row.resource) else f" with {_requests_text(row)}"
 
 
 def _room_text(row: ShortageRow, horizon: Horizon) -> str:
@@ -210,7 +222,7 @@ def _none_usable_text(row: ShortageRow) -> str:
 
 def _count_nodes_as_needed(row: ShortageRow) -> int:
     """Count the nodes that match the words of the need: its selector, or else its requests."""
-    if row.selector:
+    if row.selector or is_host_port(row.resource):
         return len(row.usable) + row.unusable_count
     return len(row.usable) + sum(len(nodes.names) for nodes in row.closed)
 
@@ -340,6 +352,12 @@ def _replica_details(shortage: NodeShortage, topology: Topology, replicas: Repli
     yield (f"{fit} in {first_few(dict.fromkeys(replicas.fitting))}; {nearest}",)
 
 
+def _other_domain_text(shortage: NodeShortage) -> str:
+    noun = shortage.topology[-1].noun
+    domain, *others = shortage.domains_elsewhere
+    return f"another {noun}" if others else f"{noun} {domain}"
+
+
 def _domain_text(shortage: NodeShortage) -> str:
     return "".join(f" in {each.noun} {each.domain}" for each in shortage.topology[-1:])
 
@@ -387,9 +405,8 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
         free, _ = format_amount_pair(row.resource, row.nearest_free, row.requests[row.resource])
         limit = "only" if shortage.horizon is Horizon.NOW else "at best"
         each = " each" if len(row.nearest) > 1 else ""
-        yield (
-            describe_nodes(NodesWithTrait(row.nearest, "has", f"{limit} {free} {row.resource} free{each}")),
-        )
+        trait = f"{limit} {amount_with_name(free, row.resource)} free{each}"
+        yield (describe_nodes(NodesWithTrait(row.nearest, "has", trait)),)
 
 
 def _selecting_group(row: ShortageRow) -> str:
@@ -416,14 +433,17 @@ def _holder_details(holders: Sequence[Holder]) -> Iterator[Phrase]:
     for holder in holders:
         lines.setdefault((holder.resource, holder.is_service), []).append(holder)
     for (resource, is_service), alike in lines.items():
-        what = "Pod slots are" if resource == PODS else f"{resource} is"
+        what = "Pod slots" if resource == PODS else resource
+        verb = "are" if resource == PODS or is_devices(resource) else "is"
         named = [*map(_describe_holder, alike[:MAX_SHOWN]), *[()] * (len(alike) - MAX_SHOWN)]
         lasting = by_count(len(alike), ", which does not end", ", which do not end") if is_service else ""
-        yield (f"{what} used by ", *join_first_few(named), lasting)
+        yield (f"{what} {verb} used by ", *join_first_few(named), lasting)
 
 
 def _describe_holder(holder: Holder) -> Phrase:
     amount = format_amount(holder.resource, holder.amount)
+    if is_host_port(holder.resource):
+        amount = f"on {count_noun(holder.amount, 'node')}"
     if holder.job is None:
         return (f"its own Pods ({amount})",)
     return holder.job, Private(holder.job, f" ({amount}{holder.age})", "")
@@ -449,7 +469,7 @@ def _requests_text(row: ShortageRow) -> str:
 def _amount_text(resource: str, amount: int) -> str:
     if resource == PODS:
         return count_noun(amount, "Pod slot")
-    return f"{format_amount(resource, amount)} {resource}"
+    return amount_with_name(format_amount(resource, amount), resource)
 
 
 def _part_names(parts: Iterable[GangPart]) -> str:

@@ -51,7 +51,8 @@ class ShownShortage(msgspec.Struct, frozen=True, kw_only=True):
     """The first count by which a job lacks room. Under a topology constraint, it is for the best domain."""
 
     resource: str
-    """The scarcest resource. The `gpu` of a KAI Queue is counted in thousandths."""
+    """The scarcest resource. The `gpu` of a KAI Queue is counted in thousandths. A host port has a name
+    such as `host port TCP 29500`, and DRA devices have a name such as `gpu.nvidia.com devices`."""
     unit: Unit
     """What the figures count: `nodes`, `pods`, or an `amount` of the resource in base units."""
     needed: int

@@ -72,3 +72,9 @@ def test_a_minimum_above_the_size_of_the_job_names_both_fields():
     told = answer(said_once_cluster("minimum-above-parallelism"), FOLD)
 
     assert "minCount of PodGroup fold is 4, but parallelism of Job fold is 2" in told.findings[0].clauses
+
+
+def test_the_cordon_in_another_rack_is_said_once():
+    main = answer(said_once_cluster("cordon-once"), FOLD, forks=20).findings[0]
+
+    assert [each for each in main.clauses if "cordoned" in each] == ["in rack r1, b200-02 is cordoned"]

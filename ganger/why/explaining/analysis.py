@@ -47,9 +47,9 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     topology_key: str | None = None
     absent: tuple[str, ...] = ()
     remarks: tuple[Phrase, ...] = ()
-    """Why the Pods must fit as they do, if no field of their group shows it."""
+    """The facts that a count of room does not show, such as why some devices cannot be used."""
     has_other_rules: bool = False
-    """Whether a rule other than requests, selectors, taints, cordons and disks' places has refused a node."""
+    """Whether a node was refused by a rule that no count of room knows, such as anti-affinity."""
     kind_on_nodes: CauseKind | None = None
     """What keeps a group's Pod from the nodes that were tried, also if `kind` is the group's topology."""
     has_unusable_claim: bool = False
@@ -148,9 +148,11 @@ class ClaimObstacle(NamedTuple):
 
     `objects` are the objects that `text` names. `resource` is lacking on the nodes that reach the volume.
     `absent` are the objects that it needs and that do not exist, as in `DeviceClass gpu`.
+    With `is_about_room`, it says only what a shortage says too, if there is a count.
     """
 
     text: str | Phrase
     objects: tuple[str, ...] = ()
     resource: str | None = None
     absent: tuple[str, ...] = ()
+    is_about_room: bool = False

@@ -12,6 +12,8 @@ from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.resources import insufficient_text
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
+from ganger.domain.nodes.plugins import node_ports
+from ganger.domain.nodes.plugins.claims.dynamic_resources import CANNOT_ALLOCATE
 from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
@@ -180,7 +182,8 @@ def _build_root_cause(
         )
         resource = best.resource or misfit.resource or lacking
         claims = misfit.objects if misfit.kind in _CLAIM_CAUSES else ()
-        misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=resource, objects=claims)
+        of_devices = misfit.remarks if has_details else ()
+        misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=resource, objects=claims, remarks=of_devices)
         domain = best.domain
     first, *more = misfit.clauses
     remarks = _affinity_clauses(state, pinned)
@@ -199,7 +202,7 @@ def _build_root_cause(
         resource=misfit.resource,
         domain=domain,
         topology_key=None if pinned is None else pinned.topology_key,
-        remarks=tuple(remarks),
+        remarks=(*misfit.remarks, *remarks),
         has_other_rules=_has_other_rules(state, shapes, () if pinned is None else pinned.placements),
         has_unusable_claim=has_unusable_claim,
         kind_on_nodes=kind_on_nodes,
@@ -210,8 +213,9 @@ def _has_other_rules(
     state: State, shapes: Sequence[ShapeFinding], domains: Sequence[PlacementFinding] = ()
 ) -> bool:
     of_disks = {reason for shape in shapes for reason in reasons_about_place_of_disks(state, shape)}
-    filters = {each.filter for shape in shapes for each in shape.nodes if each.reason not in of_disks}
-    reasons = {domain.reason for domain in domains if not domain.resource} - of_disks
+    counted = {*of_disks, node_ports.REASON, CANNOT_ALLOCATE}
+    filters = {each.filter for shape in shapes for each in shape.nodes if each.reason not in counted}
+    reasons = {domain.reason for domain in domains if not domain.resource} - counted
     filters -= {NodeResourcesFit.name, *(plugin.name for plugin in NODE_FILTERS)}
     reasons -= {plugin.reason for plugin in NODE_FILTERS}
     return bool(filters or reasons)
@@ -315,6 +319,7 @@ def cause_of_unfit_pod(state: State, shape: ShapeFinding, now: int) -> RootCause
         objects=misfit.objects,
         absent=misfit.absent,
         pods=names_without_namespace(shape.pods),
+        remarks=misfit.remarks,
         has_other_rules=_has_other_rules(state, [shape]),
         has_unusable_claim=misfit.kind in _CLAIM_CAUSES and not shape.nodes,
         resource=misfit.resource,

@@ -37,6 +37,8 @@ _COUNTED_CAUSES: Final = frozenset(
         CauseKind.AFFINITY,
         CauseKind.TOPOLOGY,
         CauseKind.VOLUMES,
+        CauseKind.PORTS,
+        CauseKind.RESOURCE_CLAIMS,
     )
 )
 

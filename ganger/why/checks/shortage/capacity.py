@@ -9,6 +9,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.findings.shortage import Horizon
+from ganger.domain.findings.shortage_resources import is_unlisted
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS, Amount
@@ -19,6 +20,7 @@ from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.state.objects import Pod
+from ganger.why.checks.shortage.unlisted import UnlistedResources
 
 _UNLIMITED: Final = 1_000_000
 _RowsByRequests: TypeAlias = dict[tuple[tuple[str, Amount], ...], list[int]]
@@ -38,7 +40,8 @@ class NodeCapacity:
 
     `now` also counts what is reserved for other jobs. Without `at_best`, all other Pods are taken to end.
     Even on an empty node, the job's `own` running Pods and the `daemons` use their requests.
-    `count_unhealthy` returns the unhealthy devices of a resource on some nodes.
+    `count_unhealthy` returns the unhealthy devices of a resource on some nodes. A host port or a device that
+    is not among the `unlisted` resources limits nothing.
     """
 
     def __init__(
@@ -48,6 +51,7 @@ class NodeCapacity:
         own: Sequence[Pod] = (),
         daemons: Sequence[Pod] = (),
         count_unhealthy: Callable[[str, Sequence[str]], Mapping[str, int]] = lambda resource, nodes: {},
+        unlisted: UnlistedResources | None = None,
     ) -> None:
         self.columns = now.columns
         self._now = now
@@ -55,6 +59,7 @@ class NodeCapacity:
         self.own = own
         self.daemons = daemons
         self.count_unhealthy = count_unhealthy
+        self._unlisted = unlisted
         self._free: dict[tuple[str, Horizon], AmountArray] = {}
         self._after_daemons: dict[str, AmountArray] = {}
         self._room: dict[tuple[PodShape, Horizon], AmountArray] = {}
@@ -66,7 +71,7 @@ class NodeCapacity:
     @cached_property
     def without_own_pods(self) -> "NodeCapacity":
         """The capacity in which an empty node has only its daemons."""
-        return NodeCapacity(self._now, daemons=self.daemons)
+        return NodeCapacity(self._now, daemons=self.daemons, unlisted=self._unlisted)
 
     def access(self, shape: PodShape) -> NodeAccess:
         sizeless = replace(shape, requests=())
@@ -83,33 +88,54 @@ class NodeCapacity:
         return self._count_pods(shape, {name: self.free(name, horizon) for name in resources})
 
     def room_if_unreserved(self, shape: PodShape) -> AmountArray:
-        free = {
-            name: self.allocatable(name) - self._column(self._now.used, name) for name in requests_of(shape)
-        }
-        return self._count_pods(shape, free)
+        return self._count_pods(shape, {name: self._unused_now(name) for name in requests_of(shape)})
 
     def free(self, resource: str, horizon: Horizon) -> AmountArray:
         if (resource, horizon) not in self._free:
-            usage = {Horizon.NOW: self._now, Horizon.AT_BEST: self._at_best}.get(horizon)
-            if usage is None or resource not in usage.columns.column:
-                free = _without_requests(
-                    self.after_daemons(resource), resource, self._rows_by_requests(self.own)
-                )
-            else:
-                free = usage.free(usage.columns.column[resource])
+            free = self._count_free(resource, horizon)
             if horizon is Horizon.AT_BEST:  # on that copy, a Job of the same tree may have run and ended
                 free = np.minimum(free, self.free(resource, Horizon.IF_EMPTY))
             self._free[resource, horizon] = np.maximum(free, 0)
         return self._free[resource, horizon]
 
     def allocatable(self, resource: str) -> AmountArray:
+        if unlisted := self._unlisted_with(resource):
+            return unlisted.supplies[resource].total
+        if is_unlisted(resource):
+            return np.full(len(self.columns), _UNLIMITED)
         return self._column(self._now.allocatable, resource)
 
     def after_daemons(self, resource: str) -> AmountArray:
         if resource not in self._after_daemons:
-            left = _without_requests(self.allocatable(resource), resource, self._daemon_rows)
+            if unlisted := self._unlisted_with(resource):
+                left = unlisted.unused(resource, Horizon.NOW, only=self.daemons)
+            else:
+                left = _without_requests(self.allocatable(resource), resource, self._daemon_rows)
             self._after_daemons[resource] = left
         return self._after_daemons[resource]
+
+    def use_of(self, pod: Pod, resource: str) -> int:
+        """Return the amount of `resource` that a bound Pod uses."""
+        unlisted = self._unlisted_with(resource)
+        return unlisted.use_of(pod, resource) if unlisted else request_of(pod.spec.shape, resource)
+
+    def _count_free(self, resource: str, horizon: Horizon) -> AmountArray:
+        usage = {Horizon.NOW: self._now, Horizon.AT_BEST: self._at_best}.get(horizon)
+        if unlisted := self._unlisted_with(resource):
+            if usage is None:
+                return unlisted.unused(resource, Horizon.NOW, only=(*self.daemons, *self.own))
+            return np.minimum(unlisted.unused(resource, horizon), unlisted.supplies[resource].limit_in(usage))
+        if usage is None or resource not in usage.columns.column:
+            return _without_requests(self.after_daemons(resource), resource, self._rows_by_requests(self.own))
+        return usage.free(usage.columns.column[resource])
+
+    def _unused_now(self, resource: str) -> AmountArray:
+        if unlisted := self._unlisted_with(resource):
+            return unlisted.unused(resource, Horizon.NOW)
+        return self.allocatable(resource) - self._column(self._now.used, resource)
+
+    def _unlisted_with(self, resource: str) -> UnlistedResources | None:
+        return self._unlisted if self._unlisted and resource in self._unlisted.supplies else None
 
     def _column(self, table: AmountArray, resource: str) -> AmountArray:
         if resource not in self.columns.column:

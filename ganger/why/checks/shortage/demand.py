@@ -21,6 +21,7 @@ from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import subgroup_name
+from ganger.why.checks.shortage.unlisted import with_unlisted_requests
 from ganger.why.explaining.misfits.volumes import counted_shape_of
 
 _MAX_CHOICES: Final = 64
@@ -154,7 +155,8 @@ def _by_counted_shape(state: State, pods: Iterable[Pod], *, merges_kinds: bool) 
     """Group Pods by the fields that the arithmetic reads."""
     by_shape: dict[PodShape, list[Pod]] = {}
     for pod in pods:
-        by_shape.setdefault(counted_shape_of(state, pod), []).append(pod)
+        shape = with_unlisted_requests(state, pod, counted_shape_of(state, pod))
+        by_shape.setdefault(shape, []).append(pod)
     groups: dict[PodShape, dict[PodShape, list[Pod]]] = {}
     for shape, equal in by_shape.items():
         counted = PodShape(

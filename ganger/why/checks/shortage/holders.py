@@ -72,7 +72,7 @@ def find_holders(
             (resource, pod)
             for resource in row.requests
             for pod in pods
-            if request_of(pod.spec.shape, resource) and pod.node in contested[occupants.stays(pod)][resource]
+            if capacity.use_of(pod, resource) and pod.node in contested[occupants.stays(pod)][resource]
             if shares.can_decide(job, pod, resource)
         )
         for resource, pod in islice(blocking, 1):
@@ -81,7 +81,7 @@ def find_holders(
             holder = Holder(
                 job=None if is_own else job,
                 resource=resource,
-                amount=sum(request_of(each.spec.shape, resource) for each in pods),
+                amount=sum(capacity.use_of(each, resource) for each in pods),
                 age="" if is_service else for_duration_suffix(min(map(pod_start_time, pods)), case.now),
                 stays=occupants.stays(pod),
                 is_service=is_service,
@@ -132,7 +132,7 @@ class _NodeShares:
     def can_decide(self, job: Ref, pod: Pod, resource: str) -> bool:
         """Return True if the job's end frees `resource` for one more Pod, alone or after other ends."""
         request = request_of(self._need.shape, resource)
-        if self._need.summed or request_of(pod.spec.shape, resource) >= request:
+        if self._need.summed or self._capacity.use_of(pod, resource) >= request:
             return True
         node = str(pod.node)
         if len(self._pods_by_node[node]) > _MAX_COMBINED_PODS:
@@ -141,7 +141,7 @@ class _NodeShares:
         share = 0
         totals = {int(self._capacity.free(resource, self._horizon)[self._capacity.columns.row[node]])}
         for owner, other in self._pods_by_node[node]:
-            amount = request_of(other.spec.shape, resource)
+            amount = self._capacity.use_of(other, resource)
             if owner == job:
                 share += amount
             elif stays(pod) or not stays(other):
@@ -178,6 +178,6 @@ def _pods_by_job(case: Case, capacity: NodeCapacity, row: ShortageRow) -> dict[R
     for pod in case.state.bound_pods():
         if pod.node not in nodes or pod.key in fixed:
             continue
-        if any(request_of(pod.spec.shape, resource) for resource in row.requests):
+        if any(capacity.use_of(pod, resource) for resource in row.requests):
             by_job.setdefault(running_job_of(case, pod), []).append(pod)
     return by_job

@@ -1,6 +1,6 @@
 """Computes the shortage of a refused job: one value, from which all views word the cause and the holders."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
@@ -14,7 +14,6 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import GangPart, Horizon, NodeShortage, NodesWithTrait, ShortageRow
 from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, blocking_preemptors
-from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
@@ -28,6 +27,7 @@ from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of
 from ganger.why.checks.shortage.gaps import Gap, GapFinder
 from ganger.why.checks.shortage.holders import Occupants, find_holders, with_quota_holders_sorted
 from ganger.why.checks.shortage.rows import RowMaker
+from ganger.why.checks.shortage.unlisted import Supply, UnlistedResources, unlisted_supplies
 from ganger.why.explaining.misfits.volumes import describe_place_of_disks
 
 _MAX_ROWS: Final = 3
@@ -38,6 +38,8 @@ class WaitingPods(NamedTuple):
 
     state: State
     entity: Entity
+    supplies: Mapping[str, Supply] = {}
+    """The host ports and devices that its Pods request."""
 
     @property
     def pods(self) -> list[Pod]:
@@ -64,7 +66,7 @@ def find_shortage(
 
     With `occupants`, the running Pods are looked at one by one, to count DaemonSets and to name holders.
     """
-    if (waiting := _waiting_pods(case)) is None or not _can_count(waiting):
+    if (waiting := _countable_pods(case)) is None:
         return None
     queue_needs_room_for_all = case.unit is not None and case.unit.reported.waits_for_capacity
     if case.job.pods_need_each_other is not None or queue_needs_room_for_all:
@@ -96,7 +98,7 @@ def find_kueue_domain_shortage(
 
     if (queued := queued_workload(case)) is None or (refused := first_refused_pod_set(queued)) is None:
         return None
-    if (waiting := _waiting_pods(case)) is None or not _can_count(waiting):
+    if (waiting := _countable_pods(case)) is None:
         return None
     shortage = shortage_of_demands(case, waiting, [refused.demand], [horizon], occupants)
     return shortage if shortage is not None and refused.is_explained_by(shortage) else None
@@ -133,6 +135,7 @@ def shortage_of_demands(
         if demands and len(gaps) == len(demands):
             _, gap, demand, capacity = min(gaps, key=lambda each: each[0])
             rows = tuple(_make_rows(gap, demand, capacity, horizon, occupants))
+            elsewhere = _unusable_nodes_elsewhere(gap, capacity, horizon) if occupants else ()
             others = (each for each in zip(demands, capacities, strict=True) if each[0] is not demand)
             return NodeShortage(
                 horizon=horizon,
@@ -148,7 +151,8 @@ def shortage_of_demands(
                 ),
                 enclosing_group=_enclosing_group(case, waiting.entity, demand),
                 groups=_groups_starting_together(demand),
-                unusable_elsewhere=_unusable_nodes_elsewhere(gap, capacity, horizon) if occupants else (),
+                unusable_elsewhere=elsewhere,
+                domains_elsewhere=_domains_of_nodes(gap, capacity, elsewhere),
                 ruled_out=tuple(_ruled_out_domains(gap, demand, capacity, horizon)) if occupants else (),
                 hopeless=tuple(islice(_hopeless_groups(others), _MAX_ROWS)),
                 disks=_places_of_disks(case.state, gap),
@@ -194,6 +198,12 @@ def _unusable_nodes_elsewhere(
     is_near[domains.names.index(topology.domain)] = False
     near_nodes = nodes[np.isin(domains.of, np.flatnonzero(is_near))]
     return RowMaker(capacity, need, near_nodes, horizon).unusable_nodes()
+
+
+def _domains_of_nodes(gap: Gap, capacity: NodeCapacity, nodes: Sequence[NodesWithTrait]) -> tuple[str, ...]:
+    columns = capacity.columns
+    facts = (columns.facts[columns.row[name]] for each in nodes for name in each.names)
+    return tuple(sorted({node.labels[gap.topology[-1].key] for node in facts}))
 
 
 def _ruled_out_domains(
@@ -254,29 +264,34 @@ def _waiting_pods(case: Case) -> WaitingPods | None:
     return WaitingPods(state, state.queue.entities.get(unit.entity.name, unit.entity))
 
 
-def _can_count(waiting: WaitingPods) -> bool:
-    """Return False without nodes, or if the Pods may get devices, which are not among a node's resources."""
+def _countable_pods(case: Case) -> WaitingPods | None:
+    """Return the waiting Pods with their supplies; None without nodes, or if their devices have no count."""
+    if (waiting := _waiting_pods(case)) is None:
+        return None
     state = waiting.state
-    pods = list({pod.spec: pod for pod in waiting.pods}.values())
+    pods = waiting.pods
     if not (pods and state.node_records and state.profile_for(pods).checks_resources):
-        return False
-    return not any(pod.spec.entries or shape.from_devices for pod, shape in pods_with_shapes(state, pods))
+        return None
+    supplies = unlisted_supplies(state, pods)
+    return None if supplies is None else waiting._replace(supplies=supplies)
 
 
 def _capacities(
     case: Case, waiting: WaitingPods, demands: Sequence[Demand], occupants: Occupants | None
 ) -> Iterator[NodeCapacity]:
     now = policy_of(waiting.state).node_usage_for(waiting.entity, waiting.pods, case.now)
+    today = waiting.state
     at_best = None
     if occupants is not None and occupants.later is not None:
         at_best = occupants.later.nodes.usage_for_cycle()
         if occupants.case is not case:  # the job was tried on the later copy
-            now = occupants.case.state.nodes.usage_for_cycle(now.profile)
+            today = occupants.case.state
+            now = today.nodes.usage_for_cycle(now.profile)
+    unlisted = UnlistedResources(waiting.supplies, today, occupants.later if occupants else None)
+    daemons = occupants.daemons if occupants else ()
     count_unhealthy = partial(count_unhealthy_devices, case)
     for demand in demands:
-        yield NodeCapacity(
-            now, at_best, _running_members(demand), occupants.daemons if occupants else (), count_unhealthy
-        )
+        yield NodeCapacity(now, at_best, _running_members(demand), daemons, count_unhealthy, unlisted)
 
 
 def _running_members(demand: Demand) -> list[Pod]:

@@ -9,6 +9,7 @@ from typing import Final
 import numpy as np
 
 from ganger.domain.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
+from ganger.domain.findings.shortage_resources import amount_with_name, is_devices, is_host_port
 from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
 from ganger.domain.kube.node_selectors import term_text
 from ganger.domain.kube.pod_shape import PodShape
@@ -20,10 +21,11 @@ from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import ClusterFacts
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.disk_affinity import disk_requirements
-from ganger.why.checks.shortage.capacity import NodeCapacity, request_of, requests_of
+from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
 from ganger.why.checks.shortage.needs import Need
 
 _LONGEST_SELECTOR: Final = 60
+_ALLOCATABLE: Final = "allocatable"
 
 
 class RowMaker:
@@ -58,7 +60,7 @@ class RowMaker:
             beside=need.beside,
             has_other_own_pods=self._has_other_own_pods(resources),
             selector=self._selector_text(),
-            gpus=tuple(filter(is_accelerator, self._requests)),
+            gpus=tuple(name for name in self._requests if is_accelerator(name) or is_devices(name)),
             usable=self._names(self._usable),
             closed=tuple(self._closed_nodes()),
             too_small=tuple(self._small_nodes()),
@@ -69,6 +71,7 @@ class RowMaker:
             largest=int(capacity.allocatable(resources[0])[self._selected].max(initial=0)),
             largest_after_daemons=int(capacity.after_daemons(resources[0])[self._selected].max(initial=0)),
             unmet_labels=self._unmet_labels(),
+            lacks_pod_slots=self._lacks_pod_slots(),
         )
 
     def unusable_nodes(self) -> tuple[NodesWithTrait, ...]:
@@ -91,7 +94,10 @@ class RowMaker:
         selected[self._nodes] = self._access.selected[self._nodes]
         if self._need.shape.node_selector or self._need.shape.required:
             return selected
-        gpus = PodShape(requests=tuple((name, 1) for name in self._requests if is_accelerator(name)))
+        for name in filter(is_devices, self._requests):
+            selected &= self._capacity.allocatable(name) > 0
+        listed = (name for name in self._requests if is_accelerator(name) and not is_devices(name))
+        gpus = PodShape(requests=tuple((name, 1) for name in listed))
         return selected & self._capacity.columns.memoized(_nodes_listing_resources, gpus)
 
     def _limiting_resources(self) -> list[str]:
@@ -114,6 +120,15 @@ class RowMaker:
                 limiting.remove(name)
         return limiting
 
+    def _lacks_pod_slots(self) -> bool:
+        if self._need.summed or self._need.only:
+            return self._need.only == PODS
+        shape = self._need.shape
+        nodes = self._selected & ~self._reserved_nodes
+        others = (name for name in self._requests if name != PODS)
+        with_more_slots = self._capacity.room_by(shape, others, self._horizon)
+        return bool((self._capacity.room(shape, self._horizon) < with_more_slots)[nodes].any())
+
     def _placed_pods_per_node(self) -> AmountArray:
         placed = np.zeros(len(self._usable), dtype=np.int64)
         rows = self._capacity.columns.row
@@ -129,7 +144,7 @@ class RowMaker:
     def _has_other_own_pods(self, resources: Sequence[str]) -> bool:
         others = [pod for pod in self._capacity.own if pod.key not in self._placed_pods]
         nodes = {
-            str(pod.node) for pod in others if any(request_of(pod.spec.shape, each) for each in resources)
+            str(pod.node) for pod in others if any(self._capacity.use_of(pod, each) for each in resources)
         }
         return bool(nodes) and not nodes.isdisjoint(self._names(self._usable))
 
@@ -169,7 +184,7 @@ class RowMaker:
                 left = left & ~self._capacity.columns.mask_of_names(nodes.names)
                 yield nodes
         sources = {
-            "allocatable": self._capacity.allocatable,
+            _ALLOCATABLE: self._capacity.allocatable,
             "beside DaemonSets": self._capacity.after_daemons,
         }
         for (remark, amounts_of), (resource, request) in product(sources.items(), self._requests.items()):
@@ -179,12 +194,7 @@ class RowMaker:
             small = left & (amounts < request)
             left = left & ~small
             if small.any():
-                most = int(amounts[small].max())
-                limit = "only" if amounts[small].min() == most else "at most"
-                amount = f"{limit} {format_amount_pair(resource, most, request)[0]}" if most else "no"
-                trait = f"{amount} {resource} {remark}"
-                if (resource, remark) == (PODS, "allocatable"):
-                    trait = f"no Pod slots: {POD_LIMIT_FIELD} is missing or 0"
+                trait = _describe_small_amounts(resource, amounts[small], request, remark)
                 yield NodesWithTrait(self._names(small), "has", trait)
 
     def _nodes_with_unhealthy_devices(self, resource: str, nodes: Mask) -> Iterator[NodesWithTrait]:
@@ -248,6 +258,21 @@ class RowMaker:
 
     def _names(self, nodes: Mask) -> tuple[str, ...]:
         return tuple(compress(self._capacity.columns.names, nodes.tolist()))
+
+
+def _describe_small_amounts(resource: str, amounts: AmountArray, request: int, remark: str) -> str:
+    """Return what nodes have that are too small, such as `only 4 cpu allocatable`."""
+    if is_host_port(resource):
+        return f"a DaemonSet's Pod that uses {resource}"
+    if remark == _ALLOCATABLE and resource == PODS:
+        return f"no Pod slots: {POD_LIMIT_FIELD} is missing or 0"
+    if remark == _ALLOCATABLE and is_devices(resource):
+        remark = "that it can use"
+    if not (most := int(amounts.max())):
+        return f"no {resource} {remark}"
+    limit = "only" if amounts.min() == most else "at most"
+    amount, _ = format_amount_pair(resource, most, request)
+    return f"{limit} {amount_with_name(amount, resource)} {remark}"
 
 
 def _nodes_listing_resources(columns: NodeColumns, shape: PodShape) -> Mask:

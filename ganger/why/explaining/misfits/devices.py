@@ -166,7 +166,7 @@ class _DeviceRefusal:
         node, cause = max(causes, key=lambda each: self._closeness_sort_key(each[1]))
         for found in cause.alternatives:
             text = f"(request {found.request.name}) {_describe_device_shortfall(found, node)}"
-            yield _obstacle_naming_claim(self._state, cause.claim, text)
+            yield _obstacle_naming_claim(self._state, cause.claim, text)._replace(is_about_room=True)
             yield from _explain_devices_in_use(self._state, self._cycle, self._turn.pod, found, node)
             yield from map(ClaimObstacle, _describe_unusable_devices(found, node))
         if not _count_if_too_few(cause):
@@ -242,9 +242,8 @@ class _DeviceRefusal:
                         alike.setdefault(str(own or f"is ruled out: {reason}"), []).append(node.name)
         for text, names in alike.items():
             has = by_count(len(names), "has the devices, but", "have the devices, but each")
-            yield ClaimObstacle(
-                f"{first_few(compress_names(sorted(names)))} {has} {text}", (f"Node/{min(names)}",)
-            )
+            nodes_text = first_few(compress_names(sorted(names)))
+            yield ClaimObstacle(f"{nodes_text} {has} {text}", (f"Node/{min(names)}",), is_about_room=True)
 
 
 def _group_by_hardware(nodes: Iterable[NodeFacts]) -> dict[Hashable, list[NodeFacts]]:
@@ -277,7 +276,7 @@ def _explain_devices_in_use(
         yield from _explain_device_users(state, pod, keys, f"{count_noun(len(in_use), 'device')} on {node}")
     for count, users in ((members, "other members"), (own, "its other requests")):
         if count:
-            yield ClaimObstacle(f"{users} need {count_noun(count, 'device')} on {node}")
+            yield ClaimObstacle(f"{users} need {count_noun(count, 'device')} on {node}", is_about_room=True)
 
 
 def _explain_device_users(
@@ -291,7 +290,9 @@ def _explain_device_users(
         }
         priorities.update(users or {f"ResourceClaim/{key}": None})
     verb = by_count(len(priorities), "uses", "use")
-    yield ClaimObstacle((RefList.of(*priorities), f" {verb} {devices}"), tuple(priorities))
+    yield ClaimObstacle(
+        (RefList.of(*priorities), f" {verb} {devices}"), tuple(priorities), is_about_room=True
+    )
     if lower := [user for user, each in priorities.items() if each is not None and each < pod.spec.priority]:
         have = f" {by_count(len(lower), 'has', 'have')} a lower priority"
         yield ClaimObstacle((RefList.of(*lower), have, ", but Kubernetes does not evict Pods for devices"))
@@ -329,7 +330,7 @@ def _explain_nodes_with_too_few_devices(
     if most := max(counts.values()):
         names = sorted(node for node, count in counts.items() if count == most)
         nodes = NodesWithTrait(tuple(names), "has", f"only {count_noun(most, 'usable device')}")
-        yield ClaimObstacle(describe_nodes(nodes), (f"Node/{names[0]}",))
+        yield ClaimObstacle(describe_nodes(nodes), (f"Node/{names[0]}",), is_about_room=True)
 
 
 def _describe_device_shortfall(unserved: UnservedRequest, node: str) -> str:

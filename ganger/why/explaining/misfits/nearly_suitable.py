@@ -188,16 +188,6 @@ class NodeSuitability:
     def fitting_pods_per_node(self) -> AmountArray:
         return self._usage.count_fitting_pods(self._shape, slice(None), limit=_UNLIMITED)
 
-    def lacks_pod_slots(self, count: int) -> bool:
-        """Return True if the nodes' maxPods limit is a reason why fewer than `count` Pods fit."""
-        usage, slots = self._usage, self._usage.columns.column[PODS]
-        unlimited = self._count_fitting_per_node(
-            lambda column: usage.free(column) + (_UNLIMITED if column == slots else 0)
-        )
-        return int(self.fitting_pods_per_node[self.allowed].sum()) < min(
-            count, int(unlimited[self.allowed].sum())
-        )
-
     def largest_allocatable(self, resource: str) -> int:
         """Return the largest allocatable amount of `resource` among the nodes that the Pod may use."""
         column = self._usage.columns.column.get(resource)

@@ -44,7 +44,8 @@ _CAUSE_RANKS = {CauseKind.RESOURCES: 0, CauseKind.CORDONS: 1, CauseKind.TAINTS: 
 class WhyNoneFits(NamedTuple):
     """Why Pods fit on no node: the main `reasons`, and in `on_nodes` remarks on nearly suitable nodes.
 
-    `objects` names these nodes, and the Pods that use the resource lacking there.
+    `objects` names these nodes, and the Pods that use the resource lacking there. `remarks` are those of
+    the reasons that stay if a count of room replaces the others.
     """
 
     kind: CauseKind
@@ -53,6 +54,7 @@ class WhyNoneFits(NamedTuple):
     resource: str | None = None
     objects: tuple[str, ...] = ()
     absent: tuple[str, ...] = ()
+    remarks: tuple[Phrase, ...] = ()
 
     @property
     def clauses(self) -> tuple[Phrase, ...]:
@@ -82,6 +84,7 @@ def explain_why_none_fits(
         reasons=(*misfit.reasons, *(each.text for each in claims)),
         objects=tuple(dict.fromkeys(objects)),
         absent=tuple(dict.fromkeys(name for each in claims for name in each.absent)),
+        remarks=tuple(phrase(each.text) for each in devices if not each.is_about_room),
     )
 
 

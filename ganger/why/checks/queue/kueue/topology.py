@@ -121,7 +121,6 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
                 f"{pods.required_topology}={best}" if pods.required_topology and best else f"flavor {flavor}"
             )
             clauses.append((f"there is room for at most {domains.get(best, 0)} of {pods.count}, in {where}",))
-        if shortage is None or index > 0 or not shortage.rows[0].closed:
             clauses += closed
     if not queued.pod_sets_without_domain:
         clauses.append(("its pod sets do not fit together into the topology of their flavors",))
