@@ -9,6 +9,7 @@ from ganger.cli.text.why import render_why
 from ganger.domain.findings.finding import Fix
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shortage import Horizon, Unit
+from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import build_explanation
 from ganger.why.case.case import Case
@@ -16,6 +17,7 @@ from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import findings_with_remedies, why_job
 from support.comparing.room_sums import GPU, RoomSums, group_of, node_of, owner_of, shape_of
 from support.objects.crowded_pools import ROOT, TEAM, CrowdedPools
+from support.objects.ports_and_devices import PortsAndDevices
 from support.questions.asking import case_of
 from support.suite.rounds import rounds
 
@@ -84,6 +86,57 @@ def test_no_room_from_other_jobs_helps_a_job_that_exceeds_empty_nodes(seed):
             found = findings_with_remedies(case.with_foreign_pods_queued(), SearchBudget(60))
         tested = {each.kind for each in found.remedies if each.proved}
         assert tested.isdisjoint((Fix.WAIT_FOR_JOBS, Fix.DELETE, Fix.RAISE_PRIORITY))
+
+
+@pytest.mark.parametrize("scarce", ["ports", "devices", "ports and devices"])
+@pytest.mark.parametrize("seed", range(rounds(6, ci=20, full=200)))
+def test_the_count_of_ports_and_devices_is_what_the_scheduler_binds(seed, scarce):
+    drawn = PortsAndDevices(seed, with_ports="ports" in scarce, with_devices="devices" in scarce)
+    running = bound_pods(settled(drawn.cluster, drawn.others))
+    others = {each["metadata"]["name"]: each for each in drawn.others if each["metadata"]["name"] in running}
+    cluster = settled(drawn.cluster, others.values(), drawn.gang())
+    ending = {name for name, each in others.items() if each["spec"]["restartPolicy"] == "Never"}
+    ended_at = {Horizon.NOW: set(), Horizon.AT_BEST: ending, Horizon.IF_EMPTY: set(others)}
+
+    def count_bound_members(ended):
+        staying = settled(drawn.cluster, others.values())
+        for name in sorted(ended):
+            staying.delete("Pod", f"default/{name}", grace=0)
+        staying.settle().apply(drawn.members(drawn.size))
+        return len(bound_pods(staying.settle()) - running)
+
+    findings = cluster.why("podgroup/gang", deadline=0).findings
+    if "member-0" in bound_pods(cluster):
+        assert not findings
+        return
+    main = findings[0]
+    print(main.text)
+    if drawn.has_leader:
+        if main.shortage and main.shortage.horizon is Horizon.IF_EMPTY:
+            assert not bound_pods(settled(drawn.cluster, drawn.gang()))
+    elif not main.shortage:
+        assert "ResourceClaim" in main.text
+        assert not count_bound_members(ended=others), "only a claim that no device matches has no count"
+    else:
+        horizon = main.shortage.horizon
+        assert main.shortage.needed == drawn.size
+        assert main.shortage.room == count_bound_members(ended=ended_at[horizon])
+        if horizon is not Horizon.IF_EMPTY:
+            holders = {Ref.parse(each).name for each in main.objects} & others.keys()
+            assert count_bound_members(ended=holders | ended_at[horizon]) == drawn.size, "a holder is missing"
+
+
+def settled(*batches):
+    """Return a cluster in which the scheduler has come to rest after each batch of objects."""
+    cluster = MemoryCluster()
+    for batch in batches:
+        cluster.apply(list(batch))
+        cluster.settle()
+    return cluster
+
+
+def bound_pods(cluster):
+    return {pod.name for pod in cluster.state.bound_pods()}
 
 
 def check_shortage(sums, shortage, asked):

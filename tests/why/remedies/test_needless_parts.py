@@ -133,7 +133,7 @@ def test_a_rack_with_enough_nodes_is_ruled_out_by_cordons(outlook):
             each["spec"]["unschedulable"] = True
     text = text_of(TUNE, objects)
     assert outlook in text
-    assert "in another rack, h200-[03-04] are cordoned" in text
+    assert "in rack hr2, h200-[03-04] are cordoned" in text
 
 
 @pytest.mark.slow

@@ -116,7 +116,8 @@ def _requests_by_resource(state: State, pods: Sequence[Pod]) -> dict[str, Reques
     if any(state.requests_served_by_devices(spec) for spec in {pod.spec for pod in pods}):
         return None  # a device plugin serves these requests on some nodes, and DRA on others
     claiming = [pod for pod in pods if pod.spec.entries]
-    if claiming and not state.profile_for(pods).has_filter(DynamicResources.name):
+    filters = (DynamicResources.name, NodeAffinityPlugin.name)
+    if claiming and not all(map(state.profile_for(pods).has_filter, filters)):
         return None
     by_resource: dict[str, RequestFacts] = {}
     for pod in claiming:
