@@ -59,7 +59,9 @@ def _check_pod(pod: Pod, answer: dict[str, Any]) -> None:
     if any(
         text in answer["summary"] for text in ("cannot allocate", "resourceclaim not", "CEL runtime error")
     ):
-        assert "claim " in answer["cause"]["text"].lower()
+        shortage = answer["findings"][0].get("shortage")
+        counts_devices = shortage is not None and shortage["resource"].endswith(" devices")
+        assert counts_devices or "claim " in answer["cause"]["text"].lower()
 
 
 @pytest.mark.slow

@@ -140,3 +140,18 @@ def test_claims_that_cannot_be_counted_get_no_count(change):
 
     assert not main.shortage
     assert "ResourceClaim" in main.text
+
+
+@pytest.mark.parametrize("has_selector", [True, False])
+def test_a_node_without_its_driver_is_named_once(has_selector):
+    objects = said_once_cluster("devices-are-counted")
+    objects.remove(of_kind(objects, "ResourceSlice", "b200-01")[0])
+    for pod in () if has_selector else of_kind(objects, "Pod", "fold"):
+        del pod["spec"]["nodeSelector"]
+
+    main = answer(objects, FOLD).findings[0]
+
+    assert main.shortage
+    assert [each for each in main.clauses if "b200-01" in each] == [
+        "b200-01 has no ResourceSlice of gpu.nvidia.com, unlike b200-02: check the driver"
+    ]

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, TypeAlias
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.findings.shortage import Horizon
+from ganger.domain.findings.shortage import Horizon, NodesWithTrait
 from ganger.domain.findings.shortage_resources import is_unlisted
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
@@ -113,6 +113,11 @@ class NodeCapacity:
                 left = _without_requests(self.allocatable(resource), resource, self._daemon_rows)
             self._after_daemons[resource] = left
         return self._after_daemons[resource]
+
+    def faulty_nodes(self, resource: str) -> Sequence[NodesWithTrait]:
+        """Return the nodes that lack an unlisted resource because of a fault, such as a missing driver."""
+        unlisted = self._unlisted_with(resource)
+        return unlisted.supplies[resource].faulty if unlisted else ()
 
     def use_of(self, pod: Pod, resource: str) -> int:
         """Return the amount of `resource` that a bound Pod uses."""

@@ -21,6 +21,7 @@ from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.picks import DevicePick, DevicePicks
 from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts, ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PublishedDevice
+from ganger.domain.findings.shortage import NodesWithTrait
 from ganger.domain.findings.shortage_resources import device_resource
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.node_facts import NodeFacts
@@ -33,12 +34,21 @@ from ganger.domain.state.claims.gpu_claims import gpu_device_classes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
+from ganger.why.explaining.misfits.missing_drivers import nodes_without_driver
 
 
 class DeviceSupply:
     """The `devices` that a request accepts, each with the row of its node."""
 
-    def __init__(self, devices: dict[DeviceId, int], node_count: int, *, are_gpus: bool) -> None:
+    def __init__(
+        self,
+        devices: dict[DeviceId, int],
+        node_count: int,
+        faulty: Sequence[NodesWithTrait],
+        *,
+        are_gpus: bool,
+    ) -> None:
+        self.faulty = faulty
         self.devices = devices
         self._are_gpus = are_gpus
         self.total: AmountArray = np.bincount(list(devices.values()), minlength=node_count)
@@ -75,7 +85,8 @@ def device_supplies(state: State, pods: Sequence[Pod]) -> dict[str, DeviceSupply
         # If no device matches, the selector or the taint that rejects them says more than a count.
         if not (devices := _matching_devices(state.devices, request, selected)):
             return None
-        supply = DeviceSupply(devices, len(columns), are_gpus=request.device_class in gpu_classes)
+        faulty = _nodes_without_driver(state.devices, devices, selected)
+        supply = DeviceSupply(devices, len(columns), faulty, are_gpus=request.device_class in gpu_classes)
         has_other_users = any(pod is None for pod in supply.user_of_each_used_device(state))
         overlaps = any(not devices.keys().isdisjoint(other.devices) for other in supplies.values())
         if has_other_users or overlaps:
@@ -156,6 +167,16 @@ def _matching_devices(
                 return None
             matching[device.id] = row
     return matching
+
+
+def _nodes_without_driver(
+    objects: DeviceObjects, devices: dict[DeviceId, int], nodes: dict[int, NodeFacts]
+) -> list[NodesWithTrait]:
+    def needed_drivers(node: NodeFacts) -> list[str]:
+        return sorted({device.driver for device, row in devices.items() if nodes[row] is node})
+
+    facts = list(nodes.values())
+    return list(nodes_without_driver(objects.pools, facts, facts, needed_drivers))
 
 
 def _accepted_positions(rules: DevicePicks, picks: Sequence[DevicePick]) -> list[int] | None:

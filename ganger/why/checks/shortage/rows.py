@@ -95,7 +95,8 @@ class RowMaker:
         if self._need.shape.node_selector or self._need.shape.required:
             return selected
         for name in filter(is_devices, self._requests):
-            selected &= self._capacity.allocatable(name) > 0
+            faulty = [node for nodes in self._capacity.faulty_nodes(name) for node in nodes.names]
+            selected &= (self._capacity.allocatable(name) > 0) | self._capacity.columns.mask_of_names(faulty)
         listed = (name for name in self._requests if is_accelerator(name) and not is_devices(name))
         gpus = PodShape(requests=tuple((name, 1) for name in listed))
         return selected & self._capacity.columns.memoized(_nodes_listing_resources, gpus)
@@ -180,7 +181,7 @@ class RowMaker:
     def _small_nodes(self) -> Iterator[NodesWithTrait]:
         left = self._selected & ~self._is_large_enough & ~self._closed
         for resource in self._requests:
-            for nodes in self._nodes_with_unhealthy_devices(resource, left):
+            for nodes in self._nodes_with_faults(resource, left):
                 left = left & ~self._capacity.columns.mask_of_names(nodes.names)
                 yield nodes
         sources = {
@@ -196,6 +197,14 @@ class RowMaker:
             if small.any():
                 trait = _describe_small_amounts(resource, amounts[small], request, remark)
                 yield NodesWithTrait(self._names(small), "has", trait)
+
+    def _nodes_with_faults(self, resource: str, nodes: Mask) -> Iterator[NodesWithTrait]:
+        for faulty in self._capacity.faulty_nodes(resource):
+            is_faulty = nodes & self._capacity.columns.mask_of_names(faulty.names)
+            if is_faulty.any():
+                yield faulty._replace(names=self._names(is_faulty))
+            nodes = nodes & ~is_faulty
+        yield from self._nodes_with_unhealthy_devices(resource, nodes)
 
     def _nodes_with_unhealthy_devices(self, resource: str, nodes: Mask) -> Iterator[NodesWithTrait]:
         """Yield those of `nodes` that would have enough of `resource` if all their devices were healthy."""

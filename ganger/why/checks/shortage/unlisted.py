@@ -11,7 +11,7 @@ from typing import Protocol
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.findings.shortage import Horizon
+from ganger.domain.findings.shortage import Horizon, NodesWithTrait
 from ganger.domain.findings.shortage_resources import host_port_resource
 from ganger.domain.kube.host_ports import HostPort, ports_conflict
 from ganger.domain.kube.pod_shape import PodShape
@@ -26,6 +26,8 @@ class Supply(Protocol):
     """An unlisted resource. Arrays have one element for each node."""
 
     total: AmountArray
+    faulty: Sequence[NodesWithTrait]
+    """The nodes that should have the resource, with the fault for which they lack it."""
 
     def users(self, state: State) -> dict[str, int]:
         """Return the amount that each bound Pod uses, by the Pod's key."""
@@ -88,6 +90,7 @@ class _HostPortSupply:
     def __init__(self, columns: NodeColumns, port: HostPort) -> None:
         self._ports = (port,)
         self.total: AmountArray = np.ones(len(columns), dtype=np.int64)
+        self.faulty: Sequence[NodesWithTrait] = ()
 
     def users(self, state: State) -> dict[str, int]:
         with_ports = (pod for pod in state.bound_pods() if pod.spec.shape.host_ports)

@@ -4,7 +4,7 @@ The log has only Kubernetes' text. So the attempt is repeated up to the refused 
 asked again. By then, the members before that Pod have their devices.
 """
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from itertools import compress, islice
 from typing import assert_never
 
@@ -23,7 +23,6 @@ from ganger.domain.findings.shortage import NodesWithTrait
 from ganger.domain.findings.shortage_words import describe_nodes
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.eligibility import node_eligibility
@@ -40,6 +39,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 from ganger.why.explaining.analysis import ClaimObstacle, RootCause
+from ganger.why.explaining.misfits.missing_drivers import nodes_without_driver
 
 _MAX_COMPARED_NODES = 128
 """No more nodes with matching devices are compared to find the one which lacks least."""
@@ -180,18 +180,8 @@ class _DeviceRefusal:
     def _explain_nodes_without_slices(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
         """Name the nodes that lack the slices of a driver which serves the Pod on a node of their type."""
         pools = self._state.devices.pools
-        drivers = {
-            node.name: {each.id[0] for each in pools.candidates_for_node(node.name)} for node in self._nodes
-        }
-        by_hardware = _group_by_hardware(self._nodes)
-        for hardware, alike in _group_by_hardware(refused).items():
-            model = max(by_hardware[hardware], key=lambda node: len(drivers[node.name]))
-            lacking = [node for node in alike if drivers[node.name] < drivers[model.name]]
-            for driver in self._drivers_of_matching_devices(model) if lacking else ():
-                if names := sorted(node.name for node in lacking if driver not in drivers[node.name]):
-                    trait = f"no ResourceSlice of {driver}, unlike {model.name}: check the driver"
-                    nodes = NodesWithTrait(tuple(names), "has", trait)
-                    yield ClaimObstacle(describe_nodes(nodes), (f"Node/{names[0]}",))
+        for nodes in nodes_without_driver(pools, self._nodes, refused, self._drivers_of_matching_devices):
+            yield ClaimObstacle(describe_nodes(nodes), (f"Node/{nodes.names[0]}",), is_about_room=True)
 
     def _drivers_of_matching_devices(self, node: NodeFacts) -> list[str]:
         devices: list[PublishedDevice] = []
@@ -244,15 +234,6 @@ class _DeviceRefusal:
             has = by_count(len(names), "has the devices, but", "have the devices, but each")
             nodes_text = first_few(compress_names(sorted(names)))
             yield ClaimObstacle(f"{nodes_text} {has} {text}", (f"Node/{min(names)}",), is_about_room=True)
-
-
-def _group_by_hardware(nodes: Iterable[NodeFacts]) -> dict[Hashable, list[NodeFacts]]:
-    """Group nodes by instance type and cpus. The memory of equal machines differs slightly."""
-    groups: dict[Hashable, list[NodeFacts]] = {}
-    for node in nodes:
-        hardware = node.labels.get("node.kubernetes.io/instance-type"), node.allocatable.get(CPU)
-        groups.setdefault(hardware, []).append(node)
-    return groups
 
 
 # The Pods that use the devices that a request could use.
