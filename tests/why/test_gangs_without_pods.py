@@ -131,7 +131,7 @@ VOLUME = f"{FITS_BUT} volume v"
         pytest.param([*DEVICES, TEMPLATE, _with_device(4)], f"{ROOM}: 4 Pods fit on n1", id="a device each"),
         pytest.param(
             [*DEVICES, TEMPLATE, _with_device(5)],
-            f"{NO_ROOM}: it needs room for 5 Pods of 1 gpu device, and its nodes have room for 4",
+            f"{NO_ROOM}: it needs room for 5 Pods of 1 gpu device, and the usable nodes have room for 4",
             id="too few devices",
         ),
         pytest.param([*DEVICES, _with_device(2)], f"{FITS_BUT} claims may decide", id="unread template"),

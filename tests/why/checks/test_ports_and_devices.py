@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.testing import manifests
 from support.questions.asking import answer
 from support.questions.said_once import said_once_cluster
 
@@ -155,3 +156,33 @@ def test_a_node_without_its_driver_is_named_once(has_selector):
     assert [each for each in main.clauses if "b200-01" in each] == [
         "b200-01 has no ResourceSlice of gpu.nvidia.com, unlike b200-02: check the driver"
     ]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "fact"),
+    [
+        (["b200-01"], "b200-01 has a DaemonSet's Pod that uses host port TCP 29500"),
+        (
+            ["b200-01", "b200-02", "b200-03", "b200-04"],
+            "it requests host port TCP 29500, which a DaemonSet uses on every node with pool=b200",
+        ),
+    ],
+)
+def test_a_host_port_of_a_daemon_set_never_gets_free(nodes, fact):
+    objects = said_once_cluster("port-is-no-pod-limit")
+    owner = {
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "name": "agent",
+        "uid": "agent",
+        "controller": True,
+    }
+    for node in nodes:
+        agent = manifests.pod(f"agent-{node}", namespace="climate", node=node, ports=[PORT])
+        agent["metadata"] |= {"uid": f"agent-{node}", "ownerReferences": [owner]}
+        objects.append(agent | {"status": {"phase": "Running"}})
+
+    main = answer(objects, FOLD).findings[0]
+
+    assert main.shortage.horizon == "ifEmpty"
+    assert fact in main.clauses

@@ -80,7 +80,7 @@ def device_supplies(state: State, pods: Sequence[Pod]) -> dict[str, DeviceSupply
     refused = np.logical_and.reduce([NodeAffinityPlugin().refused_nodes(columns, each) for each in shapes])
     selected = {row: columns.facts[row] for row in np.flatnonzero(~refused).tolist()}
     gpu_classes = gpu_device_classes(state.devices.classes.values(), state.gpu_claims.named)
-    supplies = {}
+    supplies: dict[str, DeviceSupply] = {}
     for resource, request in requests.items():
         # If no device matches, the selector or the taint that rejects them says more than a count.
         if not (devices := _matching_devices(state.devices, request, selected)):
