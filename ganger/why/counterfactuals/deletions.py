@@ -1,10 +1,12 @@
 """Other jobs that run, and have something which the waiting Pods lack: wait for them, or delete them."""
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
-from itertools import islice
+from functools import cache, partial
+from itertools import accumulate, islice
+from typing import NamedTuple
 
 import msgspec
 
@@ -14,12 +16,20 @@ from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.fewest_items import fewest_subset
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
 _MAX_JOBS = 64
 """So many jobs of each sort are tried first."""
+
+_MAX_DOMAINS = 8
+_MAX_COUNTED_PODS = 4_000
+_MAX_TRIALS = 12
+"""The search for fewer jobs looks at so many topology domains, counts the room of so many Pods in each, and
+tests so many sets on a fork if the count has misled it.
+"""
 
 
 class _RunningJob(msgspec.Struct, frozen=True, eq=False):
@@ -43,6 +53,7 @@ class _RunningJobs:
     def __init__(self, context: SearchContext, *, only_ending: bool = False) -> None:
         self._context, self._only_ending = context, only_ending
         self._of_pod: dict[str, _RunningJob | None] = {}
+        self.by_subject: dict[str, _RunningJob] = {}
 
     def deletable_jobs_of(self, pods: Iterable[Pod]) -> Iterator[_RunningJob]:
         """Yield the jobs of those `pods` that may be deleted, each once."""
@@ -79,6 +90,7 @@ class _RunningJobs:
             unit = _RunningJob(
                 job.subject, priority, pods, len(running), context.waiting_claims.are_used_by(running), end
             )
+            self.by_subject[job.subject] = unit
         self._of_pod |= dict.fromkeys(keys, unit)
 
 
@@ -96,7 +108,7 @@ def search_job_deletions(context: SearchContext, prover: Prover) -> Iterator[Rem
 
 
 def search_jobs_to_wait_for(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy with a minimal set of jobs whose end would let the waiting job start.
+    """Yield a remedy with the jobs whose end would let the waiting job start: the earliest, then the fewest.
 
     Only jobs that can end by themselves count. The trial simulates their end by deleting them.
     """
@@ -117,8 +129,78 @@ def search_jobs_to_wait_for(context: SearchContext, prover: Prover) -> Iterator[
         last = max(each.end for each in every if each.subject in proved.subjects)
         with suppress(BudgetExhausted):  # then the later wait, which is tested, stands
             proved = _find_minimal_deletion(context, prover, [e for e in every if e.end < last], 0) or proved
+    if proved is not None and len(proved.subjects) > 1:
+        with suppress(BudgetExhausted):  # then the longer list, which is tested, stands
+            proved = _with_fewest_jobs(context, prover, units, proved)
     if proved is not None:
         yield proved
+
+
+class _JobsOfDomain(NamedTuple):
+    """The `amounts` of a resource that jobs use in a domain, largest first, and how much must be freed."""
+
+    amounts: dict[_RunningJob, int]
+    needed: int
+
+    @property
+    def fewest_possible(self) -> int:
+        return 1 + bisect_left(list(accumulate(self.amounts.values())), self.needed)
+
+
+def _with_fewest_jobs(context: SearchContext, prover: Prover, units: _RunningJobs, proved: Remedy) -> Remedy:
+    """Return a wait for fewer jobs that end no later than those of `proved`; or else `proved`.
+
+    A count of the room chooses the jobs, and one trial confirms them. Only if it does not, as with a host
+    port, do further sets get a trial.
+    """
+    awaited = tuple(units.by_subject[subject] for subject in proved.subjects)
+    domains = _jobs_by_domain(context, units, max(each.end for each in awaited))
+
+    def has_room(jobs: tuple[_RunningJob, ...]) -> bool:
+        return context.shortfall.has_room_without(pod for job in jobs for pod in job.pods)
+
+    @cache
+    def tested(jobs: tuple[_RunningJob, ...]) -> Remedy | None:
+        wait = prover.prove(_delete_jobs_remedy(context, sorted(jobs, key=_deletion_sort_key)))
+        return wait if wait is not None and set(wait.evicts) <= set(proved.evicts) else None
+
+    def starts(jobs: tuple[_RunningJob, ...]) -> bool:
+        return has_room(jobs) and tested.cache_info().currsize <= _MAX_TRIALS and tested(jobs) is not None
+
+    for is_enough in (has_room, starts):
+        fewest = awaited
+        for domain in domains:
+            fewest = fewest_subset(
+                fewest,
+                list(domain.amounts),
+                is_enough,
+                most_tests=1 + _MAX_COUNTED_PODS // sum(each.running for each in awaited),
+                amounts=domain.amounts,
+                needed=domain.needed,
+                surely_needed=partial(_jobs_without_which_room_lacks, context),
+            )
+        if fewest == awaited:
+            break
+        if (wait := tested(fewest)) is not None:
+            return wait
+    return proved
+
+
+def _jobs_by_domain(
+    context: SearchContext, units: _RunningJobs, last: tuple[int, ...]
+) -> list[_JobsOfDomain]:
+    """Return the jobs that end by `last`, for the topology domains in which the fewest may be enough."""
+    domains = []
+    for lack in context.shortfall.lack_by_domain():
+        amounts: Counter[_RunningJob] = Counter()
+        for pod in (pod for node in lack.nodes for pod in context.pods_by_node.get(node, ())):
+            for job in units.deletable_jobs_of([pod]):
+                amounts[job] += 1 if lack.resource == PODS else pod.spec.shape.requested(lack.resource)
+        in_time = (job for job in amounts if job.end <= last)
+        largest_first = sorted(in_time, key=lambda job: (-amounts[job], -job.running))
+        if sum(amounts[job] for job in largest_first) >= lack.amount:
+            domains.append(_JobsOfDomain({job: amounts[job] for job in largest_first}, lack.amount))
+    return sorted(domains, key=lambda each: each.fewest_possible)[:_MAX_DOMAINS]
 
 
 def _deletion_candidates(
@@ -152,6 +234,10 @@ def _jobs_that_must_end(context: SearchContext, units: Sequence[_RunningJob]) ->
     on_nodes = (pod for pods in context.pods_by_node.values() for pod in pods)
     if lowest < context.entity.priority or any(pod.deletion for pod in on_nodes):
         return set()
+    return _jobs_without_which_room_lacks(context, units)
+
+
+def _jobs_without_which_room_lacks(context: SearchContext, units: Sequence[_RunningJob]) -> set[_RunningJob]:
     is_needed = context.shortfall.which_jobs_must_end([unit.pods for unit in units])
     return {unit for unit, needed in zip(units, is_needed, strict=True) if needed}
 

@@ -7,6 +7,7 @@ answers choose what is tried first. A fork decides whether a change helps.
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
+from typing import NamedTuple
 
 import numpy as np
 
@@ -16,6 +17,14 @@ from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit, count_pods_that_fit_per_node
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+
+
+class DomainLack(NamedTuple):
+    """At least `amount` of `resource` must be freed on `nodes`, so that the job fits on these."""
+
+    nodes: list[str]
+    resource: str
+    amount: int
 
 
 class RoomShortfall:
@@ -81,6 +90,33 @@ class RoomShortfall:
                     there[name] += times * int(amount)
                 more += (self.count_fitting_on(node, there) - before) * bool(self._allowed[self._row[node]])
         return more
+
+    def has_room_without(self, pods: Iterable[Pod]) -> bool:
+        """Return True if a topology domain has room for the waiting Pods once `pods` have ended."""
+        freed: dict[str, Counter[str]] = {}
+        gained: Counter[str | None] = Counter()
+        for pod in pods:
+            if pod.node in self._row:
+                gained[self._domains[self._row[str(pod.node)]]] += self.add_freed_resources(freed, [pod])
+        rooms = (self._room_by_domain[domain] + more for domain, more in gained.items() if domain is not None)
+        return max(rooms, default=0) >= self._needed_of_shape
+
+    def lack_by_domain(self) -> Iterator[DomainLack]:
+        """Yield what each topology domain lacks most, if it is large enough for the waiting Pods."""
+        rows_of: dict[str | None, list[int]] = {}
+        for row in np.flatnonzero(self._allowed).tolist():
+            rows_of.setdefault(self._domains[row], []).append(row)
+        for domain, rows in rows_of.items():
+            if domain is None or int(self._room_if_empty[rows].sum()) < self._needed_of_shape:
+                continue
+            missing = max(self._needed_of_shape - self._room_by_domain[domain], 0)
+            amounts = {}
+            for name, asked in self._asked.items():
+                # Each missing Pod can use at best what is left over on one node.
+                left_over = np.sort(self._free[name][rows] - self._room[rows] * asked)[::-1]
+                amounts[name] = max(missing * asked - sum(left_over[:missing].tolist()), 0)
+            resource = max(amounts, key=lambda name: amounts[name] / self._asked[name])
+            yield DomainLack([self._names[row] for row in rows], resource, amounts[resource])
 
     def which_jobs_must_end(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
         """Return for each running job whether the waiting Pods lack room unless that job ends."""

@@ -1,13 +1,13 @@
 """Finds the running jobs whose end makes room for a job, in its queue and on the nodes.
 
 The checks of quota propose the jobs that free enough quota. The search adds those that free the nodes. Then
-each job that has become needless is left out.
+each job that has become needless is left out, and fewer jobs are tried that end no later.
 """
 
 import dataclasses
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,8 +18,9 @@ from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.quota_users import describe_wait, wait_for_jobs_remedy
+from ganger.why.checks.awaited.quota_users import describe_wait, jobs_that_end_no_later, wait_for_jobs_remedy
 from ganger.why.counterfactuals.deletions import search_jobs_to_wait_for
+from ganger.why.counterfactuals.fewest_items import fewest_subset
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.counterfactuals.trials import minimal_subset
 from ganger.why.outlook.competing_jobs import job_of_queried_object
@@ -34,6 +35,7 @@ from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy
 from ganger.why.trial.setbacks import is_termination_overdue
 
+_MOST_SETS_TESTED: Final = 8
 _OWN_PODS: Final = "wait until its own terminating Pods have ended"
 _IN_TURN: Final = "wait: its Pods can run in turn, as those that run now end"
 
@@ -68,14 +70,18 @@ def _describe_tested_wait(case: Case, findings: Sequence[Finding], wait: Remedy)
             each.needs_change for each in findings_left_for_job_alone(after, findings)
         )
 
+    ending = _jobs_that_may_be_awaited(case)
+    return describe_wait([Ref.parse(each) for each in wait.subjects], ending, may_be_enough)
+
+
+def _jobs_that_may_be_awaited(case: Case) -> list[Ref]:
     spared = {
         job_of_queried_object(case),
         *(part.ref for part in case.job.parts),
         *jobs_required_by_affinity(case),
         *case.cached(jobs_required_for_quorum),
     }
-    ending = [job for job in users_of_nodes(case).ending if job not in spared]
-    return describe_wait([Ref.parse(each) for each in wait.subjects], ending, may_be_enough)
+    return [job for job in users_of_nodes(case).ending if job not in spared]
 
 
 def _jobs_freeing_quota(case: Case, findings: Sequence[Finding]) -> tuple[Ref, ...]:
@@ -97,6 +103,9 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
     def is_enough(jobs: tuple[Ref, ...]) -> bool:
         return not verify_wait_for(jobs).remains
 
+    def is_as_good(jobs: tuple[Ref, ...], others: tuple[Ref, ...]) -> bool:
+        return is_enough(others) and set(verify_wait_for(others).evicts) <= set(verify_wait_for(jobs).evicts)
+
     for_quota = _jobs_freeing_quota(case, findings)
     if for_quota and is_enough(for_quota):
         with suppress(BudgetExhausted):  # then the longer list, which is tested, stands
@@ -115,6 +124,10 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
     )
     if not jobs and findings[0].stage is not Stage.SCHEDULING:
         jobs = minimal_subset(_other_jobs_that_can_end(case), is_enough)
+    if len(jobs) > 1:
+        candidates = jobs_that_end_no_later(case, _jobs_that_may_be_awaited(case), jobs)
+        with suppress(BudgetExhausted):  # then the longer list, which is tested, stands
+            jobs = fewest_subset(jobs, candidates, partial(is_as_good, jobs), most_tests=_MOST_SETS_TESTED)
     return verify_wait_for(jobs) if jobs else None
 
 

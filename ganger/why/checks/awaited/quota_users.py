@@ -11,9 +11,11 @@ from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
+from ganger.why.counterfactuals.fewest_items import fewest_subset
 from ganger.why.counterfactuals.trials import minimal_subset
 
 MAX_EXAMINED_JOBS: Final = 100
+_MOST_SETS_COUNTED: Final = 256
 _MOST_AWAITED_TESTED: Final = 3
 _MOST_ENDED_IN_TEST: Final = 20
 
@@ -44,12 +46,27 @@ def with_quota_user_advice(
     orders = (sorted(pods, key=lambda job: (ends[job], sign * gpus[job])) for sign in (-1, 1))
     if choices := list(filter(None, (minimal_subset(each, is_enough) for each in orders))):
         awaited = min(
-            choices, key=lambda some: (max(map(ends.__getitem__, some)), sum(map(gpus.__getitem__, some)))
+            choices,
+            key=lambda some: (max(ends[job] for job in some), len(some), sum(map(gpus.__getitem__, some))),
         )
+        candidates = jobs_that_end_no_later(case, list(pods), awaited)
+        awaited = fewest_subset(awaited, candidates, is_enough, most_tests=_MOST_SETS_COUNTED)
         phrase = describe_wait(awaited, list(pods), is_enough)
         wait = replace(wait_for_jobs_remedy(case, awaited), phrase=phrase)
         return replace(finding, remedies=(wait, *finding.remedies))
     return finding
+
+
+def jobs_that_end_no_later(case: Case, jobs: Sequence[Ref], awaited: Sequence[Ref]) -> list[Ref]:
+    """Return those of `jobs` that are not known to make a wait for `awaited` longer, the largest first."""
+
+    def size_of(job: Ref) -> tuple[int, int]:
+        shapes = [pod.spec.shape for pod in case.for_other_job(job).job.bound]
+        gpus = sum(count_gpu_devices(shape.requests) for shape in shapes)
+        return gpus, sum(shape.requested("cpu") for shape in shapes)
+
+    last = max(end_sort_key(case, job) for job in awaited)
+    return sorted((job for job in jobs if end_sort_key(case, job) <= last), key=size_of, reverse=True)
 
 
 def describe_wait(
