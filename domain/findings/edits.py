@@ -63,6 +63,14 @@ class RestorePod(msgspec.Struct, frozen=True):
     node: str | None = None
 
 
+class RewriteGroup(msgspec.Struct, frozen=True):
+    """An edit that changes the group which stands for another system's gang, without admission."""
+
+    kind: str
+    key: str
+    rewrite: Rewrite
+
+
 class SubmitAgain(msgspec.Struct, frozen=True):
     """An edit that deletes a job, and submits it again with the other edits of the request.
 
@@ -86,6 +94,7 @@ Edit: TypeAlias = (
     | RecreateObjects
     | ShrinkPod
     | RestorePod
+    | RewriteGroup
     | SubmitAgain
     | Configure
 )

@@ -138,6 +138,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
 
     `condition` is what must be true of the job, and only its owner knows: `other nodes will do`.
     `drops_absent_label` means that it removes a selector which no node matches.
+    `drops_topology` means that the job then requires no topology level.
+    `may_preempt` are the jobs among which its victims will be, for when no test has named these.
     `undoes_change` means that it takes back what stops the job; `node_users` use those nodes now.
     `needs_faulty_node` means that one of its nodes has a bad condition.
     A wait `is_open_ended` if other waiting jobs can come first, so that no test shows when it ends.
@@ -167,6 +169,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     is_exact_repair: bool = False
     misplaces: bool = False
     drops_absent_label: bool = False
+    drops_topology: bool = False
+    may_preempt: tuple[Ref, ...] = ()
     undoes_change: bool = False
     needs_faulty_node: bool = False
     node_users: tuple[Ref, ...] = ()

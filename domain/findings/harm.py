@@ -2,9 +2,9 @@
 
 First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a mistake, wait,
 release a gang that stays below its minimum, or change the one value that decides. The other remedies follow
-by their harm: bring back what exists, give up a part of the job's wishes, add quota or nodes, change the job.
-Untested advice comes after them, unless it cures the main cause. Last are the remedies that lift a policy,
-and those that stop Pods.
+by their harm: bring back what exists, give up a part of the job's wishes, take back lent quota, add quota or
+nodes, change the job. Untested advice comes after them, unless it cures the main cause. Last are the remedies
+that lift a policy, and the others that stop Pods.
 """
 
 from collections.abc import Sequence
@@ -19,8 +19,8 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Fix, Harm
 
 _DELETING_KINDS: Final = (Fix.DELETE, Fix.DELETE_MEMBERS)
-_WAITING_KINDS: Final = (Fix.WAIT_FOR_JOBS, Fix.RELEASE_SHORT_GANGS)
-"""A gang is released only after the job has waited in vain."""
+_KINDS_BESIDE_A_WAIT: Final = (Fix.WAIT_FOR_JOBS, Fix.RELEASE_SHORT_GANGS, Fix.RECLAIM_QUOTA)
+"""A gang is released only after the job has waited in vain, and no job has to wait for its own quota."""
 _SHRINKING_KINDS: Final = (*FEWER_MEMBERS_KINDS, Fix.LOWER_REQUEST)
 
 
@@ -44,7 +44,7 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
 
     Hidden are a change that is not enough, unless it corrects a mistake; a change that misplaces the job; and
     stopping work although the job could wait, or although a rival could take the room. New nodes are hidden
-    if a waiting job could use idle nodes.
+    if a waiting job could use idle nodes, and so is a remedy that goes further than needed.
     """
     every = [each for finding in findings for each in finding.remedies]
     can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for each in every)
@@ -65,7 +65,8 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
             is_detail |= _stops_work_but_rivals_gain(each)
             is_detail |= finding.is_about_capacity and not gives_up and each.kind.includes(*shrinks)
             is_detail |= is_mistake and (harm is Harm.OTHER_NODES or each.kind is Fix.USE_OTHER_NODES)
-            is_detail |= can_wait and _stops_running_work(each) and each.kind not in _WAITING_KINDS
+            is_detail |= can_wait and _stops_running_work(each) and each.kind not in _KINDS_BESIDE_A_WAIT
+            is_detail |= _goes_further_than_needed(each, every)
             is_detail |= has_idle_nodes and each.kind.includes(Fix.ADD_NODES)
             remedy = replace(each, is_detail=is_detail)
             ranked.append((_remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0]), remedy))
@@ -78,6 +79,18 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
         *(replace(each, is_detail=False) for each in shown),
         *filter(_stops_work_but_rivals_gain, remedies),
     ]
+
+
+def _goes_further_than_needed(remedy: Remedy, every: Sequence[Remedy]) -> bool:
+    """Return True if a wider topology level, or a milder policy of reclaiming, does as well as `remedy`."""
+    if remedy.drops_topology:
+        milder = [each for each in every if each.kind is Fix.WIDEN_TOPOLOGY]
+        milder = [each for each in milder if set(each.evicts) <= set(remedy.evicts)]
+    elif remedy.kind is Fix.RECLAIM_QUOTA:  # the mildest policy is proposed first
+        milder = [each for each in every[: every.index(remedy)] if each.kind is Fix.RECLAIM_QUOTA]
+    else:
+        return False
+    return any(each.proved or (each.then_waits and not remedy.proved) for each in milder)
 
 
 def _harm_as_repair(finding: Finding, remedy: Remedy) -> Harm:
@@ -117,7 +130,8 @@ def _stops_running_work(remedy: Remedy) -> bool:
 
 
 def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[int, ...]:
-    if remedy.kind is Fix.SCALE_BACK:  # the service goes on as it did before it grew
+    # The service goes on as it did before it grew, and the borrowers get quota again when it is free.
+    if remedy.kind in (Fix.SCALE_BACK, Fix.RECLAIM_QUOTA):
         remedy = replace(remedy, evicts=(), loses=())
     stops, is_tested = _stops_running_work(remedy), remedy.proved or remedy.then_waits
     leads = (

@@ -14,6 +14,8 @@ class Harm(enum.IntEnum):
     NOTHING = enum.auto()
     GIVES_UP = enum.auto()
     """The job does without a topology level, or without its choice of nodes."""
+    RECLAIMS = enum.auto()
+    """A queue takes back the quota that it has lent. The borrowers ran on that condition."""
     MORE_QUOTA = enum.auto()
     MORE_NODES = enum.auto()
     OTHER_PLACE = enum.auto()
@@ -122,6 +124,7 @@ class Fix:
     RAISE_QUOTA: Final = RemedyKind("raiseQuota", Harm.MORE_QUOTA)
     READ_LOGS: Final = RemedyKind("readLogs", Harm.NOTHING)
     READ_WARNING: Final = RemedyKind("readWarning", Harm.NOTHING)
+    RECLAIM_QUOTA: Final = RemedyKind("changeQueuePolicy", Harm.RECLAIMS)
     RELEASE_SHORT_GANGS: Final = RemedyKind("releaseShortGangs", Harm.LIFTS_POLICY)
     REMOVE_GATES: Final = RemedyKind("removeGates", Harm.NOTHING)
     REMOVE_TAINT: Final = RemedyKind("removeTaint", Harm.NOTHING)
@@ -165,9 +168,10 @@ class Fix:
     WAIT_FOR_JOBS: Final = RemedyKind("waitForJobs", Harm.NOTHING)
     WAIT_FOR_RETRY: Final = RemedyKind("waitForRetry", Harm.NOTHING)
     WATCH_NAMESPACE: Final = RemedyKind("watchNamespace", Harm.NOTHING)
+    WIDEN_TOPOLOGY: Final = RemedyKind("widenTopology", Harm.GIVES_UP)
 
 
 FEWER_MEMBERS_KINDS: Final = (Fix.LOWER_MINIMUM, Fix.DROP_GROUPS, Fix.DROP_ROLES)
 """The kinds that lower the minimum of a group: its Pods, or its groups."""
-FEWER_RULES_KINDS: Final = (Fix.DROP_CONSTRAINT, Fix.DROP_PLACEMENT)
-"""The kinds that remove a scheduling rule from a job."""
+FEWER_RULES_KINDS: Final = (Fix.DROP_CONSTRAINT, Fix.DROP_PLACEMENT, Fix.WIDEN_TOPOLOGY)
+"""The kinds that remove or loosen a scheduling rule of a job."""

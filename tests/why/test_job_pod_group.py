@@ -92,6 +92,15 @@ def test_remedy_removes_topology_constraint_from_the_job():
     assert found["remove the topology constraint (rack) from Job train, and submit it again"] == []
 
 
+def test_remedy_widens_topology_constraint_in_the_job():
+    nodes = [manifests.node(name, gpu=2, labels={"rack": name, "zone": "z"}) for name in "ab"]
+    first, *_ = answer([*nodes, *with_pods(job(IN_RACK, 4))], TRAIN, forks=40).would_help
+    assert (
+        first.change == "change the topology constraint of Job train from rack to zone, and submit it again"
+    )
+    assert first.proved
+
+
 def test_the_minimum_of_a_delegated_group_is_lowered_in_its_workload():
     train, workload, group, *pods = with_pods(job(GANG))
     del train["spec"]["scheduling"], group["metadata"]["ownerReferences"][1]

@@ -67,6 +67,8 @@ def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
             words[0] += lost + cards
         if final := [(Ref.parse(each.subject),) for each in loses if each.is_final]:
             words.append(audience.render(("ends ", *join_first_few(final), " for good")))
+    if remedy.may_preempt and not (remedy.evicts or remedy.proved or remedy.remains):
+        words.append(audience.render(("can preempt ", *join_first_few((job,) for job in remedy.may_preempt))))
     if users := remedy.node_users:
         words.append(audience.render(("now in use by ", *join_first_few((job,) for job in users))))
     if gains := list(filter(audience.sees, remedy.gains)):

@@ -62,25 +62,29 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
             recreated = context.recreate_entity_edit(partial(_drop_group_constraints, group))
             as_it_was = context.recreate_entity_edit(leave_unchanged)
             if recreated is not None and as_it_was is not None:
-                # There may be no such object.
-                is_made = group.foreign and has_rules_of_ganger_schedule(context.state, group)
-                what = "the job" if is_made else f"{group.kind} {group.key}{_pods_or_tree_clause(context)}"
-                if group.foreign and not is_made and len(context.groups) > 1:
-                    root = context.groups[0]
-                    part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
-                    what = f"{part}PodGroup {root.key}"
+                what = describe_recreated_group(context, group)
                 candidate = Remedy(
                     kind=Fix.DROP_PLACEMENT,
                     phrase=(f"recreate {what} without its topology constraint ({group.topology_key})",),
                     edits=(recreated,),
                     subjects=(group.subject,),
                     before=group.topology_key,
+                    drops_topology=True,
                 )
                 yield candidate, (as_it_was,)
 
 
-def _pods_or_tree_clause(context: SearchContext) -> str:
-    return " and its Pods" if len(context.groups) == 1 else " and its whole tree"
+def describe_recreated_group(context: SearchContext, group: Group) -> str:
+    """Return what a user must create again to change the topology constraint of `group`."""
+    if group.foreign and has_rules_of_ganger_schedule(context.state, group):
+        return "the job"  # there may be no such object
+    if len(context.groups) == 1:
+        return f"{group.kind} {group.key} and its Pods"
+    if not group.foreign:
+        return f"{group.kind} {group.key} and its whole tree"
+    root = context.groups[0]
+    part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
+    return f"{part}PodGroup {root.key}"
 
 
 def _drop_group_constraints(group: Group, manifest: Manifest) -> None:

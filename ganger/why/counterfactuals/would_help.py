@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.remedy_kinds import Harm, RemedyKind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -36,6 +36,7 @@ from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudg
 from ganger.why.counterfactuals.search_context import SearchContext, combine_remedies
 from ganger.why.counterfactuals.smaller_requests import search_lower_requests
 from ganger.why.counterfactuals.trials import Prover, TrialFork
+from ganger.why.counterfactuals.wider_topology import search_wider_topology
 
 MAX_CHANGES = 6
 
@@ -85,6 +86,7 @@ _SINGLE_CHANGES: tuple[Finder, ...] = (
     search_selector_fix,
     *_CHEAP_SEARCHES,
     search_repair_and_uncordon,
+    search_wider_topology,
     search_constraint_to_drop,
     *_COSTLY_SEARCHES,
     *_RECREATING,
@@ -94,7 +96,9 @@ _ROOM_SEARCHES: tuple[Finder, ...] = (search_more_nodes, search_job_deletions, s
 """Changes that give the job more room. Two of them are no better than more of one."""
 
 _ENOUGH_CHANGES = 4
-"""With so many other changes, none is searched that recreates the object."""
+"""With so many other changes, none is searched that recreates the object. A wider topology level does not
+count, since it takes the place of the dropped constraint.
+"""
 
 _AFTER_UNGATING: tuple[Finder, ...] = (
     search_nodes_to_uncordon,
@@ -168,7 +172,7 @@ def _run_searches_in_order(
     not_helpful: list[tuple[Finder, Remedy]] = []
     kinds: set[RemedyKind] = set()
     for find in only or _SINGLE_CHANGES:
-        if find is _RECREATING[0] and len(kinds) >= _ENOUGH_CHANGES:
+        if find is _RECREATING[0] and len(kinds - {Fix.WIDEN_TOPOLOGY}) >= _ENOUGH_CHANGES:
             return
         prover = Prover(fork)
         with budget.catching_errors(_NAMES.get(find, "a small change")):

@@ -23,12 +23,14 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.job_pod_group import MIN_COUNT, uses_spec_scheduling
-from ganger.domain.workloads.jobs.job_view import unshared_root_groups, view_of
+from ganger.domain.workloads.jobs.job_view import root_group_of, unshared_root_groups, view_of
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.read_kinds.policies import RUNTIME_CLASS
+from ganger.domain.workloads.trimming.required_topologies import KAI_PLACEMENT
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import kubectl_commands_for
+from ganger.why.case.group_names import annotations_of
 from ganger.why.case.job_edits import (
     can_lower_group_minimum,
     delete_jobs_remedy,
@@ -107,6 +109,8 @@ class _RemedyTranslator:
             return self._owners_templates_remedy(change)
         if change.pods and (self._top is not None or self._edits_uncreated_object(change)):
             return self._template_remedy(change)
+        if change.kind is Fix.WIDEN_TOPOLOGY and (at_source := _widen_in_owner_of_gang(self._case, change)):
+            return at_source
         if (of_job := _retarget_to_job_or_workload(self._case, change)) is not None:
             if change.kind is Fix.LOWER_MINIMUM and self._is_child_of_shared_tree(change.subjects[0]):
                 return self._with_smaller_job(of_job, change.subjects[0])
@@ -354,18 +358,20 @@ def _retarget_to_job_or_workload(case: Case, change: Remedy) -> Remedy | None:
     if (source := _job_or_workload_of_group(case, change.subjects[0])) is None:
         return None
     ref, where = source
-    edits, size = change.edits, int(change.after or 0)
+    edits = change.edits
     if any(part.ref == ref and part.facts for part in case.job.parts):
-        rewrite = (
-            partial(_set_job_min_count, size)
-            if change.kind == Fix.LOWER_MINIMUM
-            else _drop_job_topology_constraint
-        )
+        if change.kind == Fix.LOWER_MINIMUM:
+            rewrite = partial(_set_job_min_count, int(change.after or 0))
+        else:
+            rewrite = partial(_set_job_topology_level, change.after)
         edits = (*edits, ChangeObject(_JOB.name, ref.key, rewrite))
     change = replace(change, subjects=(ref.subject,), edits=edits)
+    if change.kind is Fix.WIDEN_TOPOLOGY:
+        return replace(change, phrase=_describe_widening(("the topology constraint of ", *where), change))
     if change.kind != Fix.LOWER_MINIMUM:
         words = (f"remove the topology constraint ({change.before}) from ", *where, ", and submit it again")
         return replace(change, phrase=words)
+    size = int(change.after or 0)
     change = replace(change, phrase=("lower minCount of ", *where, f" from {change.before} to {size}"))
     if ref.kind != _JOB.kind.name:
         return change
@@ -397,8 +403,32 @@ def _job_or_workload_of_group(case: Case, subject: str) -> tuple[Ref, Phrase] | 
     return workload, (f"the template {made_from['templateName']} in ", workload)
 
 
-def _drop_job_topology_constraint(job: Manifest) -> None:
-    job["spec"].get("scheduling", {}).pop("schedulingConstraints", None)
+def _widen_in_owner_of_gang(case: Case, change: Remedy) -> Remedy | None:
+    """Name the job from which another system has made the gang; None if the user has made the gang.
+
+    KAI copies the level from an annotation. Source: `defaultgrouper` of its podgrouper.
+    """
+    group = case.state.group_of(change.subjects[0])
+    if group is None or not group.foreign or not case.job.parts:
+        return None
+    if not has_owner(case, root_group_of(case.state, group) or group):
+        return None
+    top = case.job.parts[0]
+    is_annotated = KAI_PLACEMENT in annotations_of(case, group)
+    field = f"the annotation {KAI_PLACEMENT}" if is_annotated else "the required topology level"
+    phrase = _describe_widening((f"{field} of ", top.ref), change)
+    return replace(change, phrase=phrase, subjects=(top.ref.subject,))
+
+
+def _describe_widening(field: Phrase, change: Remedy) -> Phrase:
+    return ("change ", *field, f" from {change.before} to {change.after}, and submit it again")
+
+
+def _set_job_topology_level(level: str | None, job: Manifest) -> None:
+    """Replace the topology constraint that a Job declares, or remove it if `level` is None."""
+    scheduling = job["spec"].get("scheduling", {})
+    if scheduling.pop("schedulingConstraints", None) and level is not None:
+        scheduling["schedulingConstraints"] = {"topology": [{"key": level}]}
 
 
 def _set_job_min_count(size: int, job: Manifest) -> None:

@@ -307,9 +307,11 @@ class _RemedyTests:
         """Yield the remedies that the searches at the scheduling stage find.
 
         A job that cannot start need only be made to wait. So its remedies are sized for the cluster after the
-        running jobs have ended. Only a preemption depends on what runs now.
+        running jobs have ended. Only a preemption, and the topology level that starts it at once, depend on
+        what runs now.
         """
         from ganger.why.counterfactuals.higher_priority import search_higher_priority
+        from ganger.why.counterfactuals.wider_topology import search_wider_topology
         from ganger.why.counterfactuals.would_help import HelpfulChanges
         from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
         from ganger.why.remedies.job_search import JobSearch
@@ -331,12 +333,16 @@ class _RemedyTests:
         base, repairs = case, HelpfulChanges()
         if self._needs_repair and any(users_of_nodes(case)):
             repairs = search.find_repairs_on(base := case_after_other_jobs(case, self._findings))
-        now = search.find_changes() if base is case else search.find_changes(search_higher_priority)
+        only = () if base is case else (search_higher_priority, search_wider_topology)
+        now = search.find_changes(*only)
         self._not_tried |= dict.fromkeys((*repairs.not_tried, *now.not_tried))
         for tried in repairs.changes:
             if not tried.evicts and (remedy := to_job_remedy(case, search.plan, tried)) is not None:
                 yield self._verify_if_needed(remedy)
-        for tried in now.changes:
+        levels = {
+            each.phrase for each in repairs.changes if each.kind is Fix.WIDEN_TOPOLOGY and not each.evicts
+        }
+        for tried in (each for each in now.changes if each.phrase not in levels):
             if search.own.isdisjoint(tried.evicts) and (remedy := to_job_remedy(case, search.plan, tried)):
                 if tried.kind.harm is Harm.AS_MEANT:  # the search also gives one that is not enough
                     yield self._verify_if_needed(remedy)

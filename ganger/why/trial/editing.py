@@ -17,6 +17,7 @@ from ganger.domain.findings.edits import (
     RecreateObjects,
     RestorePod,
     Rewrite,
+    RewriteGroup,
     ShrinkPod,
     SubmitAgain,
 )
@@ -82,6 +83,10 @@ def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edi
             pod = deepcopy(_require_stored(batch, "Pod", key))
             rewrite(pod)
             batch.rewrite_pod(key, pod, node)
+        case RewriteGroup(kind, key, rewrite):
+            group = deepcopy(_require_stored(batch, kind, key))
+            rewrite(group)
+            batch.replace_without_admission(kind_named(kind), key, group)
         case SubmitAgain(kind):
             raise TypeError(f"{kind} is no job, so it cannot be submitted again")
     return [edit]

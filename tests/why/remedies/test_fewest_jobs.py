@@ -74,8 +74,7 @@ def test_a_wait_for_quota_names_the_fewest_jobs():
 
 def test_a_wide_job_is_found_among_many_nodes():
     objects = [node(f"n{number:03}", gpu=8) for number in range(102)]
-    for number in range(200):
-        objects.append(pod(f"small-{number}", gpu=4, node=f"n{number // 2:03}", restartPolicy="Never"))
+    objects += (pod(f"small-{n}", gpu=4, node=f"n{n // 2:03}", restartPolicy="Never") for n in range(200))
     objects += [group("wide", 2), group("train", 2)]
     for number in range(2):
         objects.append(pod(f"wide-{number}", gpu=8, group="wide", node=f"n10{number}", restartPolicy="Never"))

@@ -36,6 +36,9 @@ def helps(objects, subject="Job/default/train"):
 
 
 def assert_harmless_first(remedies):
+    remedies = [
+        each for each in remedies if "reclaimWithinCohort" not in each.change
+    ]  # see test_reclaiming.py
     stops = [bool(each.loses or each.evicts or each.kind == "delete") for each in remedies if each.level == 1]
     others = stops[1:] if remedies[:1] and remedies[0].kind == "delete" else stops  # a deadlock or a leftover
     assert others == sorted(others), [each.change for each in remedies]

@@ -27,6 +27,7 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.more_quota import (
     contradicted_labels,
+    has_lent_needed_quota,
     kueue_quota_remedies,
     lacking_resources,
     request_of_workload,
@@ -104,22 +105,10 @@ def _preemption_rule_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
 ) -> Iterator[Phrase]:
     for protected in rules:
-        if protected.rule == "reclaimWithinCohort" and not _has_lent_needed_quota(queued, queue):
+        if protected.rule == "reclaimWithinCohort" and not has_lent_needed_quota(queued, queue):
             continue
         if clause := _cached_no_preemption_clause(queued, queue, protected):
             yield clause
-
-
-def _has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
-    """Return True if the job lacks quota that its own ClusterQueue has lent to other queues."""
-    tree, lacking = (
-        queued.quota_tree,
-        (each for grade in queued.failed_flavor_attempts for each in lacking_resources(grade)),
-    )
-    return any(
-        tree.used(queue.node, each.pair) + each.request <= tree.nominal_quota(queue.node, each.pair)
-        for each in lacking
-    )
 
 
 def _borrowing_that_forbids_reclaim(

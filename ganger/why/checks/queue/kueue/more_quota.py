@@ -21,6 +21,18 @@ def lacking_resources(grade: FlavorGrade) -> list[ResourceGrade]:
     return [each for each in grade.resources if each.request > each.free]
 
 
+def has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
+    """Return True if the job lacks quota that its own ClusterQueue has lent to other queues."""
+    tree, lacking = (
+        queued.quota_tree,
+        (each for grade in queued.failed_flavor_attempts for each in lacking_resources(grade)),
+    )
+    return any(
+        tree.used(queue.node, each.pair) + each.request <= tree.nominal_quota(queue.node, each.pair)
+        for each in lacking
+    )
+
+
 def kueue_quota_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
 ) -> Iterator[Remedy]:
@@ -30,6 +42,7 @@ def kueue_quota_remedies(
     is_too_large = all(any(each.request > each.most for each in one) for one in short)
     for one in short:
         yield from _raise_limit_remedies(queued, queue, one, is_too_large=is_too_large)
+    yield from _reclaim_remedies(queued, queue, rules)
     yield from (
         remedies.queue_policy_remedy(queue.name, *each)
         for each in dict.fromkeys(_preemption_policy_changes(queued, queue, rules))
@@ -111,6 +124,22 @@ def workloads_above_threshold(
     return sorted(above, key=lambda each: -each.priority)
 
 
+def _reclaim_remedies(
+    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
+) -> Iterator[Remedy]:
+    """Yield the values of reclaimWithinCohort that let the job preempt more borrowers, the mildest first."""
+    of_others = (each for each in rules if each.cluster_queue != queue.name)
+    spared = (each for each in of_others if each.rule in ("reclaimWithinCohort", "priority"))
+    borrowers = list(dict.fromkeys(key for each in spared for key in each.workloads))
+    lower = [key for key in borrowers if queued.objects.workloads[key].priority < queued.workload.priority]
+    victims_by_policy = {"LowerPriority": lower, "Any": borrowers if borrowers != lower else []}
+    for policy, victims in victims_by_policy.items():
+        if victims and policy != queue.reclaim_within_cohort:
+            remedy = remedies.queue_policy_remedy(queue.name, "preemption.reclaimWithinCohort", policy)
+            kind = Fix.RECLAIM_QUOTA if has_lent_needed_quota(queued, queue) else remedy.kind
+            yield replace(remedy, kind=kind, may_preempt=tuple(dict.fromkeys(map(queued.job_of, victims))))
+
+
 def _preemption_policy_changes(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
 ) -> Iterator[tuple[str, str | int]]:
@@ -120,9 +149,6 @@ def _preemption_policy_changes(
         )
         if protected.rule == "withinClusterQueue" and lower:
             yield "preemption.withinClusterQueue", "LowerPriority"
-        elif protected.rule in ("reclaimWithinCohort", "priority") and protected.cluster_queue != queue.name:
-            if (wider := "LowerPriority" if lower else "Any") != queue.reclaim_within_cohort:
-                yield "preemption.reclaimWithinCohort", wider
         elif above := workloads_above_threshold(queued, queue, protected):
             yield "preemption.borrowWithinCohort.maxPriorityThreshold", above[0].priority
         elif protected.rule == "mustBorrow" and lower and queue.reclaim_within_cohort != "Never":

@@ -1,18 +1,16 @@
 """Kueue finds no topology domain with room for the Pods: not now, or not even if the nodes were empty."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.kube.wording import compress_names, count_noun, first_few
 from ganger.domain.quota.objects import KueuePodSet
-from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
@@ -20,14 +18,15 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.checks.queue.kueue.looser_topology import prefer_topology_remedy, wider_topology_remedies
 from ganger.why.checks.shortage.record import find_kueue_domain_shortage
 
 
 class KueueTopologyCheck(Check):
     """No topology domain of the flavor has enough free capacity for the Pods.
 
-    If even an empty domain is too small, more quota or waiting does not help: submit the job with
-    `kueue.x-k8s.io/podset-preferred-topology` instead of the required topology.
+    If even an empty domain is too small, more quota or waiting does not help: require a wider level, or
+    submit the job with `kueue.x-k8s.io/podset-preferred-topology` instead of the required topology.
     """
 
     codes = (Code.QUEUE_TOPOLOGY,)
@@ -78,7 +77,8 @@ def _too_large_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | N
         closed.append((f"Kueue leaves out {which}, without the label {labels}, a level of its Topology",))
         remedies.append(Remedy(kind=Fix.LABEL_NODES, phrase=(f"give {which} the label {labels}",)))
     if level and rooms[flavor].total() >= pods.count:
-        remedies.append(_prefer_topology_remedy(queued, [pods]))
+        remedies += wider_topology_remedies(queued, pods, flavor, is_too_large=True)
+        remedies.append(prefer_topology_remedy(queued, [pods]))
     if len(queued.workload.pod_sets) == 1:
         remedies += filter(None, [fewer_pods_remedy(queued.case, by=pods.count - largest[flavor])])
     if not remedies:
@@ -126,7 +126,9 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
         clauses.append(("its pod sets do not fit together into the topology of their flavors",))
     required = [each for each in queued.workload.pod_sets if each.required_topology]
     if queued.should_search_remedies and required:
-        remedies.append(_prefer_topology_remedy(queued, required))
+        for pods, flavor, _ in queued.pod_sets_without_domain[:1]:
+            remedies += wider_topology_remedies(queued, pods, flavor)
+        remedies.append(prefer_topology_remedy(queued, required))
     finding = kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies)
     return finding if shortage is None else finding.with_shortage(shortage)
 
@@ -134,32 +136,3 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
 def _required_topology_clauses(pods: KueuePodSet) -> Iterator[Phrase]:
     if level := pods.required_topology:
         yield (f"pod set {pods.name} requires one {level} for its {count_noun(pods.count, 'Pod')}",)
-
-
-def _prefer_topology_remedy(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
-    """Return a remedy that turns the pod sets' required topology into a preferred one.
-
-    It can be tested only if the annotation is found in a Pod template.
-    """
-    from ganger.why.case.job_edits import template_edits
-
-    def make_topology_preferred(template: Manifest) -> None:
-        annotations = template["metadata"]["annotations"]
-        annotations[PREFERRED_TOPOLOGY] = annotations.pop(REQUIRED_TOPOLOGY)
-
-    top, names = queued.top_level_part, {each.name for each in sets}
-    paths = [
-        role.path
-        for role in (top.facts.roles if top and top.facts and not queued.case.job.pods else ())
-        if role.name.lower() in names
-        if REQUIRED_TOPOLOGY in (((role.template or {}).get("metadata") or {}).get("annotations") or ())
-    ]
-    ref = top.ref if top else queued.case.ref
-    return Remedy(
-        kind=Fix.USE_OTHER_NODES,
-        phrase=("submit ", ref, f" with {PREFERRED_TOPOLOGY} instead of the required topology"),
-        edits=template_edits(top, paths, make_topology_preferred) if top else (),
-        subjects=(ref.subject,),
-        before=REQUIRED_TOPOLOGY,
-        after=PREFERRED_TOPOLOGY,
-    )
