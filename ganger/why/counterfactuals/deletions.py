@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache, partial
 from itertools import accumulate, islice
+from math import inf
 from typing import NamedTuple
 
 import msgspec
@@ -19,7 +20,7 @@ from ganger.domain.state.objects import Pod
 from ganger.why.counterfactuals.fewest_items import fewest_subset
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.counterfactuals.search_context import SearchContext
-from ganger.why.counterfactuals.trials import Prover
+from ganger.why.counterfactuals.trials import Prover, minimal_subset
 
 _MAX_JOBS = 64
 """So many jobs of each sort are tried first."""
@@ -137,10 +138,14 @@ def search_jobs_to_wait_for(context: SearchContext, prover: Prover) -> Iterator[
 
 
 class _JobsOfDomain(NamedTuple):
-    """The `amounts` of a resource that jobs use in a domain, largest first, and how much must be freed."""
+    """The `amounts` of a resource that jobs use in a domain, largest first, and how much must be freed.
+
+    `node_by_node` has the same jobs, first those of the nodes that the fewest jobs share.
+    """
 
     amounts: dict[_RunningJob, int]
     needed: int
+    node_by_node: list[_RunningJob]
 
     @property
     def fewest_possible(self) -> int:
@@ -167,9 +172,14 @@ def _with_fewest_jobs(context: SearchContext, prover: Prover, units: _RunningJob
     def starts(jobs: tuple[_RunningJob, ...]) -> bool:
         return has_room(jobs) and tested.cache_info().currsize <= _MAX_TRIALS and tested(jobs) is not None
 
-    for is_enough in (has_room, starts):
-        fewest = awaited
-        for domain in domains:
+    surely_needed = partial(_jobs_without_which_room_lacks, context)
+    likely = (
+        each.node_by_node[: 2 * len(awaited)] for each in domains if each.fewest_possible < len(awaited)
+    )
+    enough = filter(None, (minimal_subset(jobs, has_room, 0, surely_needed) for jobs in likely))
+    counted = min((awaited, *enough), key=len)
+    for fewest, is_enough in ((counted, has_room), (awaited, starts)):
+        for domain in domains[:_MAX_DOMAINS]:
             fewest = fewest_subset(
                 fewest,
                 list(domain.amounts),
@@ -177,7 +187,7 @@ def _with_fewest_jobs(context: SearchContext, prover: Prover, units: _RunningJob
                 most_tests=1 + _MAX_COUNTED_PODS // sum(each.running for each in awaited),
                 amounts=domain.amounts,
                 needed=domain.needed,
-                surely_needed=partial(_jobs_without_which_room_lacks, context),
+                surely_needed=surely_needed,
             )
         if fewest == awaited:
             break
@@ -189,18 +199,38 @@ def _with_fewest_jobs(context: SearchContext, prover: Prover, units: _RunningJob
 def _jobs_by_domain(
     context: SearchContext, units: _RunningJobs, last: tuple[int, ...]
 ) -> list[_JobsOfDomain]:
-    """Return the jobs that end by `last`, for the topology domains in which the fewest may be enough."""
+    """Return the jobs that end by `last`, by topology domain; first where the fewest may be enough."""
     domains = []
     for lack in context.shortfall.lack_by_domain():
         amounts: Counter[_RunningJob] = Counter()
-        for pod in (pod for node in lack.nodes for pod in context.pods_by_node.get(node, ())):
-            for job in units.deletable_jobs_of([pod]):
-                amounts[job] += 1 if lack.resource == PODS else pod.spec.shape.requested(lack.resource)
-        in_time = (job for job in amounts if job.end <= last)
-        largest_first = sorted(in_time, key=lambda job: (-amounts[job], -job.running))
-        if sum(amounts[job] for job in largest_first) >= lack.amount:
-            domains.append(_JobsOfDomain({job: amounts[job] for job in largest_first}, lack.amount))
-    return sorted(domains, key=lambda each: each.fewest_possible)[:_MAX_DOMAINS]
+        on_nodes = [_amounts_on_node(context, units, node, lack.resource, last) for node in lack.nodes]
+        for on_node in on_nodes:
+            amounts.update(on_node)
+        if amounts.total() < lack.amount:
+            continue
+        largest_first = sorted(amounts, key=lambda job: (-amounts[job], -job.running))
+        on_nodes.sort(key=partial(_jobs_per_amount, amounts))
+        node_by_node = list(dict.fromkeys(job for on_node in on_nodes for job in on_node if on_node[job]))
+        domains.append(_JobsOfDomain({job: amounts[job] for job in largest_first}, lack.amount, node_by_node))
+    return sorted(domains, key=lambda each: each.fewest_possible)
+
+
+def _amounts_on_node(
+    context: SearchContext, units: _RunningJobs, node: str, resource: str, last: tuple[int, ...]
+) -> Counter[_RunningJob]:
+    """Return how much of `resource` each job that ends by `last` uses on `node`."""
+    amounts: Counter[_RunningJob] = Counter()
+    for pod in context.pods_by_node.get(node, ()):
+        for job in units.deletable_jobs_of([pod]):
+            if job.end <= last:
+                amounts[job] += 1 if resource == PODS else pod.spec.shape.requested(resource)
+    return amounts
+
+
+def _jobs_per_amount(in_domain: Counter[_RunningJob], on_node: Counter[_RunningJob]) -> float:
+    """Return how many jobs must end for each unit that a node frees. A wide job counts by its share there."""
+    jobs = sum(amount / in_domain[job] for job, amount in on_node.items() if amount)
+    return jobs / on_node.total() if jobs else inf
 
 
 def _deletion_candidates(

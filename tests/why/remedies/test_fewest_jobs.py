@@ -128,3 +128,16 @@ def test_the_search_for_fewer_items_ends_at_its_limit():
 
     assert len(fewest_subset(tuple(range(30)), range(60), is_enough, most_tests=50)) == 30
     assert len(tested) == 50
+
+
+def test_the_rack_with_the_fewest_jobs_is_found_among_many():
+    objects = [group("train", 6, schedulingConstraints={"topology": [{"key": "rack"}]})]
+    objects += (pod(f"t{n}", gpu=8, group="train") for n in range(6))
+    for at in range(144):
+        rack, slot = divmod(at, 12)
+        objects.append(node(f"n{at}", gpu=8, labels={"rack": f"r{rack:02}"}))
+        split = (4, 4) if slot < (6 if rack == 11 else 5) else (6, 1, 1)
+        for n, gpus in enumerate(split):
+            objects.append(pod(f"p{at}-{n}", gpu=gpus, node=f"n{at}", restartPolicy="Never"))
+
+    assert len(jobs_of("waitForJobs", objects, "PodGroup/default/train")) == 12
