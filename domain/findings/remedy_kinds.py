@@ -14,9 +14,9 @@ class Harm(enum.IntEnum):
     NOTHING = enum.auto()
     GIVES_UP = enum.auto()
     """The job does without a topology level, or without its choice of nodes."""
+    MORE_QUOTA = enum.auto()
     RECLAIMS = enum.auto()
     """A queue takes back the quota that it has lent. The borrowers ran on that condition."""
-    MORE_QUOTA = enum.auto()
     MORE_NODES = enum.auto()
     OTHER_PLACE = enum.auto()
     """The job gets another queue or priority."""

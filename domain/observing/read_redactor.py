@@ -327,9 +327,10 @@ class ReadRedactor(Redactor):
 def _fields_with_failed_conditions(declared: ReadKind, manifest: Mapping[str, Any]) -> Fields:
     """Return the fields to keep. The type and reason of a condition that no reader knows can have a name."""
     as_texts = fields(status=fields(conditions=fields(type=FieldContent.TEXT, reason=FieldContent.TEXT)))
+    kept: Fields = merged_fields(merged_fields(STATUS_CONDITIONS, as_texts), declared.kept)
     if declared is POD_STATUS and manifest["status"].get("phase", "Running") == "Running":
-        return merged_fields(declared.kept, as_texts)
-    return merged_fields(merged_fields(STATUS_CONDITIONS, as_texts), declared.kept)
+        kept = merged_fields(kept, as_texts)
+    return kept
 
 
 def _has_reasons_in_message(verdict: VerdictObserved) -> bool:

@@ -36,9 +36,11 @@ def helps(objects, subject="Job/default/train"):
 
 
 def assert_harmless_first(remedies):
-    remedies = [
-        each for each in remedies if "reclaimWithinCohort" not in each.change
-    ]  # see test_reclaiming.py
+    reclaims = [each for each in remedies if each.level == 1 and "reclaimWithinCohort" in each.change]
+    if reclaims:  # it comes before new nodes, but not before a quota that is enough by itself
+        later = remedies[remedies.index(reclaims[0]) :]
+        assert not any(each.kind == "raiseQuota" and each.proved and not each.loses for each in later)
+    remedies = [each for each in remedies if each not in reclaims]
     stops = [bool(each.loses or each.evicts or each.kind == "delete") for each in remedies if each.level == 1]
     others = stops[1:] if remedies[:1] and remedies[0].kind == "delete" else stops  # a deadlock or a leftover
     assert others == sorted(others), [each.change for each in remedies]
