@@ -2,9 +2,9 @@
 
 First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a mistake, wait,
 release a gang that stays below its minimum, or change the one value that decides. The other remedies follow
-by their harm: bring back what exists, give up a part of the job's wishes, add quota, take back lent quota, add
-nodes, change the job. Untested advice comes after them, unless it cures the main cause. Last are the remedies
-that lift a policy, and the others that stop Pods.
+by their harm: bring back what exists, give up a part of the job's wishes, add quota, take back lent quota,
+add nodes, change the job. Untested advice comes after them, unless it cures the main cause. Last are the
+remedies that lift a policy, and the others that stop Pods.
 """
 
 from collections.abc import Sequence
