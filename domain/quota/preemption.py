@@ -19,11 +19,11 @@ gives the victims.
 
 Another queue loses a Workload only while that queue still borrows. Each pass leaves the usage as it found it.
 
-For example, queue `a` has a quota of 4 GPUs and runs a Workload of 2. Queue `b` has a quota of 2, and runs
-two Workloads of 2. A Workload of a higher priority requests 4 in `a`, which may reclaim, and may preempt its
-own Workloads. As 2 + 4 exceeds the quota of `a`, the Workloads of `b` are in class 2. The pass without
-borrowing evicts the newer Workload of `b`. Now `b` no longer borrows, so the second victim is the Workload of
-`a`.
+For example, in one cohort, queue `a` has a quota of 4 GPUs and runs a Workload of 2. Queue `b` has a quota of
+2, and runs two Workloads of 2. A Workload of a higher priority requests 4 in `a`, which may reclaim, and may
+preempt its own Workloads, but has no `borrowWithinCohort`. As 2 + 4 exceeds the quota of `a`, the Workloads
+of `b` are in class 2. The pass without borrowing evicts the newer Workload of `b`. Now `b` no longer borrows,
+so the second victim is the Workload of `a`.
 
 `fair_preemption.py` takes from here which Workloads are candidates, when the victims are enough, and which
 are spared.

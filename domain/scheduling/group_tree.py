@@ -152,8 +152,8 @@ def _retry_with_minimums_first(root: GroupToTry, usage: NodeUsage, greedy: Group
     outcome = _schedule_group(root.with_minimal_children(), usage)
     if outcome.succeeded:
         _start_extra_groups(outcome, usage)
-    # 2. If more groups start, add the members beyond the minimum. An error in one group is an error of the
-    # whole tree, whatever the order in which groups are tried.
+    # 2. If more groups start, add the members beyond the minimum. An error in one group fails the whole
+    # lean pass, whatever the order in which groups are tried.
     if not _has_error(outcome) and _count_started_groups(outcome) > _count_started_groups(greedy):
         _place_extra_members(outcome, usage)
         if not _has_error(outcome):
@@ -253,8 +253,8 @@ def assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
 def _schedule_group(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupOutcome:
     """Try to place one group, honouring its required or preferred topology.
 
-    `alone` marks a PodGroup without a parent. Its failure message mentions placements only if it has a
-    topology constraint; that of any other group always does.
+    `alone` marks a PodGroup without a parent, or a subgroup of leaders. Its failure message mentions
+    placements only if it has a topology constraint; that of any other group always does.
     """
     if branch.prefers is not None:
         return _schedule_in_fewest_racks(branch, branch.prefers[-1], usage, alone=alone)

@@ -211,17 +211,18 @@ class Queue:
 
     **Versions.** A heap cannot drop an entry from its middle. So `put` gives the entity a new version and
     leaves the old entry behind; an entry counts only if it has the entity's current version. Outdated entries
-    are dropped when they come to the top, or all at once when they are more than half of the heap
-    (`_push_to_heap`).
+    are dropped when they come to the top, or all at once when the heap has over two entries for each
+    entity (`_push_to_heap`).
 
     **Time goes forward.** `next_entity_to_try` moves entries whose time has come to `_ready`, for good. If
-    it is asked about an earlier time, it searches all entities instead.
+    it is asked about an earlier time, at which the first of these was not ready, it searches all entities.
 
     `last_changes[k]` is the position of the last change of kind `k`. No hint is asked for an entity while
     it is being tried. So any change of the kind that it waits for causes another attempt, if the change came
     after the snapshot of its attempt.
 
-    Under the policy `gpu`, a rejected entity is in `refused` too, and waits for no hint.
+    Under the policy `gpu`, a rejected entity is in `refused` too. It waits for no hint, unless it waits
+    for its victims.
     """
 
     def __init__(self) -> None:
@@ -465,7 +466,7 @@ class Queue:
         self._push_to_heap(heap, (entity.due_us, entity.sort_key(), self._versions[entity.name], entity.name))
 
     def _push_to_heap(self, heap: list[Entry], entry: Entry) -> None:
-        """Push an entry onto a heap, after purging its stale entries if they are the majority."""
+        """Push an entry onto a heap, after purging its stale entries if the heap has grown too large."""
         if len(heap) > 2 * len(self._versions) + _SPARE_ENTRIES:
             heap[:] = filter(self._is_entry_current, heap)
             heapq.heapify(heap)

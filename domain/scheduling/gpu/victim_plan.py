@@ -1,8 +1,9 @@
 """The costs of victims, and a greedy choice by resources. `cheapest_victims` checks it with filters.
 
-Free capacity is used first. Each node then offers the cheapest victims that let one more Pod fit. The offer
-with the fewest GPUs for each Pod gained is taken, until all Pods fit. A victim with Pods on several nodes
-gains on all of them. A group that needs one topology domain is planned in each, and the cheapest plan wins.
+Free capacity is used first. Each node then offers victims, chosen greedily, that let one more Pod fit. The
+offer with the fewest GPUs for each Pod gained is taken, until all Pods fit. A victim with Pods on several
+nodes gains on all of them. A group that needs one topology domain is planned in each, and the cheapest plan
+wins. Among plans, the victims' priority ranks before their GPUs.
 
 Violations of PodDisruptionBudgets rank before GPUs, and run time breaks ties. An offer gains at most as many
 Pods as are still lacking. For example, a gang lacks two whole nodes. The job `wide` has 3 GPUs on each of two
@@ -81,7 +82,7 @@ class ElasticGang(NamedTuple):
 
 
 class VictimCosts:
-    """Computes the cost of evicting sets of victims. A terminating Pod is a separate victim with no cost."""
+    """Computes the cost of sets of victims. A terminating Pod is a separate victim, and costs no GPUs."""
 
     def __init__(self, state: State, units: Iterable[DisruptionUnit], now: int) -> None:
         self.state = state
@@ -115,7 +116,7 @@ class VictimCosts:
         self._gangs = self._elastic_gang_by_unit()
 
     def _elastic_gang_by_unit(self) -> dict[int, ElasticGang]:
-        """Map each single-Pod victim in a third-party gang to its gang. Native PodGroups are left out."""
+        """Map each single-Pod victim in a third-party gang to its gang, if all its Pods may be evicted."""
         state, by_leaf = self.state, dict[str, list[int]]()
         for number in range(len(self.terminating), len(self.units)):
             if len(pods := self.units[number].pods) == 1 and pods[0].group is not None:
@@ -335,7 +336,7 @@ class VictimPlan(NamedTuple):
 class VictimOffer(NamedTuple):
     """The victims whose eviction lets one more Pod fit on a node.
 
-    `price` is their budget violations, GPUs and run time, divided by the number of Pods that then fit.
+    `price` is their budget violations, GPUs and run time, divided by the lacking Pods that then fit.
     """
 
     price: tuple[int, int, int]

@@ -169,7 +169,7 @@ class _BlameSearch:
         return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
 
     def _undo_unless_worse(self, batch: Sequence[int]) -> None:
-        """Undo those of `batch` whose undoing does the job no harm, until it could start."""
+        """Undo those of `batch` whose undoing is not plainly worse for the job, until it could start."""
         before = self._outcome(self._undone)
         if before is None or before.can_start:
             return
@@ -184,7 +184,7 @@ class _BlameSearch:
             if after.obstacles.keys() - before.obstacles.keys():
                 self._turning_points += batch
             if not after.obstacles > before.obstacles:
-                self._undone = self._undone.union(batch)  # one obstacle has gone, and shows the next
+                self._undone = self._undone.union(batch)  # one obstacle has shrunk, and shows the next
 
     def _try_turning_points_alone(self) -> None:
         """A new obstacle can come from a repair that was undone while the first obstacle hid its worth."""
