@@ -190,18 +190,20 @@ def render_warnings(
     warnings: Iterable[tuple[Ref, Quoted, str]], audience: Audience
 ) -> tuple[ShownWarning, ...]:
     """Render (object, message, condition) in their order. Equal messages about several objects are merged."""
-    same: dict[tuple[str, str, str], tuple[Quoted, dict[str, None]]] = {}
+    same: dict[tuple[str, str], tuple[Quoted, dict[str, None]]] = {}
+    conditions: dict[tuple[str, str], str] = {}
     for about, quote, condition in warnings:
-        _, objects = same.setdefault((condition, quote.reason, quote.message), (quote, {}))
-        objects[audience.mask_subject(about.subject)] = None
+        key = quote.reason, quote.message or condition
+        same.setdefault(key, (quote, {}))[1][audience.mask_subject(about.subject)] = None
+        conditions[key] = conditions.get(key) or condition
     return tuple(
         ShownWarning(
             **msgspec.structs.asdict(render_quote(said)),
             objects=tuple(objects),
             last=rfc3339(said.last) if said.last else "",
-            condition=condition or msgspec.UNSET,
+            condition=conditions[key] or msgspec.UNSET,
         )
-        for (condition, _, _), (said, objects) in same.items()
+        for key, (said, objects) in same.items()
     )
 
 

@@ -30,7 +30,10 @@ def test_job_waits_for_the_job_in_the_zone_of_its_disk():
     ("name", "facts"),
     [
         ("small-zone-of-volume", ["needs 5 nodes", "there are only 4", "pv-corpus) is in zone east-a"]),
-        ("node-without-slice", ["2 of the 3 Pods", "h200-03 has no ResourceSlice of gpu.nvidia.com"]),
+        (
+            "node-without-slice",
+            ["needs 3 nodes", "can use only 2 of the 3", "h200-03 has no ResourceSlice of gpu.nvidia.com"],
+        ),
     ],
 )
 def test_stuck_job_gets_its_lasting_cause(name, facts):
@@ -51,7 +54,7 @@ def test_node_that_has_lost_a_device_is_named_within_a_topology_domain():
         if each["kind"] == "PodGroup":
             each["spec"]["schedulingConstraints"] = {"topology": [{"key": "pool"}]}
     cause = answer([*objects, short], "Job/asr/tune").findings[0].text
-    assert "h200-03 has only 7 usable devices" in cause
+    assert "h200-03 has only 7 gpu.nvidia.com devices that it can use" in cause
     assert "protein/old" not in cause
 
 
@@ -90,7 +93,7 @@ def whatif(capsys, monkeypatch, tmp_path):
 
 @pytest.mark.parametrize(
     ("name", "headline"),
-    [("busy-zone-of-volume", "start: it needs 4 nodes"), ("node-without-slice", "1 of its 3 remaining Pods")],
+    [("busy-zone-of-volume", "start: it needs 4 nodes"), ("node-without-slice", "start: it needs 4 nodes")],
 )
 def test_headline_says_whether_it_counts_the_master_that_has_a_node(whatif, name, headline):
     template = template_without_group(name)

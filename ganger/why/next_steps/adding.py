@@ -71,10 +71,10 @@ def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> lis
 
 
 def _with_specific_steps(case: Case, finding: Finding) -> Finding:
-    """Add the advice on Pod slots or claims. That for a missing StorageClass replaces the general advice."""
+    """Add the advice on Pod slots or claims. That for a missing StorageClass replaces vaguer advice."""
     steps = _pod_slot_or_volume_steps(case, finding)
     if steps and len(finding.absent) == 1 and finding.absent[0].startswith("StorageClass "):
-        kept = tuple(each for each in finding.remedies if each.kind != Fix.CREATE_OBJECT)
+        kept = tuple(each for each in finding.remedies if each.kind != Fix.CREATE_OBJECT or each.edits)
         finding = replace(finding, remedies=kept)
     return _append_steps(case, finding, steps)
 

@@ -219,7 +219,7 @@ def test_verdict_and_cause_or_first_remedy_are_visible_without_scrolling_or_scri
 def test_further_remedies_unfold_without_scripts(chromium: Browser, url: str) -> None:
     with chromium.new_context(java_script_enabled=False, base_url=url) as context:
         page = context.new_page()
-        path = "/clusters/queues/ui/namespaces/research/jobs/train"
+        path = f"/clusters/{TREE}/ui/namespaces/agents/compositepodgroups/ray-ppo"
         told = page.request.get(path.replace("/ui/", "/ganger/v1/") + "/why").json()["wouldHelp"]
         first = [each for each in told if each["level"] == 1]
         assert 0 < len(first) < len(told)
