@@ -10,6 +10,7 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
@@ -52,14 +53,19 @@ def newest_warning_since_last_pod(case: Case, parts: Iterable[JobPart]) -> tuple
     return max(warnings, key=lambda each: each[0].last, default=None)
 
 
+def newest_warning(case: Case) -> tuple[Quoted, JobPart] | None:
+    """Return the newest non-routine Event about any object of the job, with that object."""
+    warnings = ((said, part) for part in case.job.parts for said in non_routine_events(case, part))
+    return max(warnings, key=lambda each: each[0].last, default=None)
+
+
 def current_complaint_of_controller(case: Case) -> tuple[Phrase, Quoted] | None:
     """Return a clause and a quote for the job's newest warning since its last Pod, or else for a fault.
 
     The fault is a condition such as `ReplicaFailure`, which counts whatever its age.
     """
     job = case.job
-    warnings = ((said, part) for part in job.parts for said in non_routine_events(case, part))
-    newest = max(warnings, key=lambda each: each[0].last, default=None)
+    newest = newest_warning(case)
     if newest is not None and newest[0].last >= max((pod.created_us for pod in job.pods), default=0):
         said, part = newest
         age = ", which is newer than all its Pods" if job.pods else ""
@@ -70,15 +76,18 @@ def current_complaint_of_controller(case: Case) -> tuple[Phrase, Quoted] | None:
     return None
 
 
+def pods_reported_unready(case: Case) -> list[Pod]:
+    return [pod for pod in case.job.bound if unready_since(case.state, pod) is not None]
+
+
 def last_readiness_failure(case: Case) -> tuple[Phrase, Quoted] | None:
     """Return a description and the Event of the newest failed readiness probe of a bound Pod, or None.
 
     The Pod may be ready by now. So if some Pods are known not to be ready, only they count.
     """
-    unready = [pod for pod in case.job.bound if unready_since(case.state, pod) is not None]
     failures = [
         (said, pod)
-        for pod in unready or case.job.bound
+        for pod in pods_reported_unready(case) or case.job.bound
         for said in case.kube_events_about(pod.uid)
         if said.reason == "Unhealthy" and said.message.startswith("Readiness probe")
     ]

@@ -17,7 +17,6 @@ from ganger.domain.workloads.jobs.reader import (
     OperatorStatus,
     is_active,
 )
-from ganger.domain.workloads.read_kinds.pod_status import unready_since
 from ganger.why.case.case import Case
 from ganger.why.case.warnings import is_recent_warning
 from ganger.why.checks.check import Check
@@ -28,6 +27,7 @@ from ganger.why.checks.common.job_parts import (
     last_readiness_failure,
     newest_warning_since_last_pod,
     parsed_top_level_job,
+    pods_reported_unready,
     unfinished_job_objects,
 )
 from ganger.why.checks.common.program_logs import heed_message_or_read_log, remedy_prefix_unless_stalled
@@ -110,9 +110,8 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
 
 def _refusal_instead_of_unreadiness(case: Case) -> Finding | None:
     """Return the controller's own complaint, if no Pod supports the guess that it waits for readiness."""
-    is_unready = any(unready_since(case.state, pod) is not None for pod in case.job.bound)
     probe = last_readiness_failure(case)
-    if is_unready or (probe and is_recent_warning(case, probe[1])):
+    if pods_reported_unready(case) or (probe and is_recent_warning(case, probe[1])):
         return None
     if (complaint := current_complaint_of_controller(case)) is None:
         return None

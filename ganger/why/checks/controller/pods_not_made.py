@@ -24,7 +24,7 @@ from ganger.why.checks.common.job_parts import (
     kubectl_describe_remedy,
     last_readiness_failure,
     local_queue_name,
-    non_routine_events,
+    newest_warning,
     parsed_top_level_job,
     unfinished_job_objects,
 )
@@ -78,8 +78,6 @@ class PodsNotCreatedCheck(Check):
             top.reader.controller,
         )
         delay = next(_normal_delay_reasons(case), None)
-        warnings = (each for part in job.parts for each in non_routine_events(case, part))
-        warning = max(warnings, key=lambda each: each.last, default=None)
         roles = ", ".join(count_noun(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else count_noun(missing, "Pod")
         summary = (
@@ -100,6 +98,7 @@ class PodsNotCreatedCheck(Check):
                 remedies=(heed_message_or_read_log(case, Stage.CONTROLLER, said, heed),),
             )
             return
+        warning, _ = newest_warning(case) or (None, None)
         if leaving := [(Ref.parse(pod.subject),) for pod in job.pods if pod.deletion and not pod.terminal]:
             names = join_first_few(leaving)
             are = f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'is', 'are')} terminating"

@@ -151,8 +151,7 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
         return replace(finding, ends_with=(Code.SCHEDULING_NO_SCHEDULER,))
     if unit.group is None:
         return finding
-    lacking = unit.group.min_count - case.state.members_of(unit.group.key).created_count
-    if 0 < lacking <= sum(role.number for role in case.job.missing):
+    if 0 < _lacking_member_count(unit, unit.group) <= sum(role.number for role in case.job.missing):
         return replace(finding, ends_with=(Stage.CREATION,))
     finding = _with_cause_of_missing_members(case, unit.group, finding)
     return _explain_minimum_above_job_size(case, unit.group, finding)
@@ -181,8 +180,11 @@ def _absent_groups(unit: SchedulingUnit) -> tuple[str, ...]:
 def _lacks_only_pods_of_other_schedulers(unit: SchedulingUnit) -> bool:
     if unit.group is None:
         return False
-    members = unit.state.members_of(unit.group.key)
-    return 0 < unit.group.min_count - members.created_count <= len(members.foreign)
+    return 0 < _lacking_member_count(unit, unit.group) <= len(unit.state.members_of(unit.group.key).foreign)
+
+
+def _lacking_member_count(unit: SchedulingUnit, group: Group) -> int:
+    return group.min_count - unit.state.members_of(group.key).created_count
 
 
 def _missing_group_finding(unit: SchedulingUnit, stands: str) -> Finding:
