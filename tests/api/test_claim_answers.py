@@ -59,9 +59,9 @@ def _check_pod(pod: Pod, answer: dict[str, Any]) -> None:
     if any(
         text in answer["summary"] for text in ("cannot allocate", "resourceclaim not", "CEL runtime error")
     ):
-        shortage = answer["findings"][0].get("shortage")
-        counts_devices = shortage is not None and shortage["resource"].endswith(" devices")
-        assert counts_devices or "claim " in answer["cause"]["text"].lower()
+        cause = answer["cause"]["text"]
+        is_counted_rack = cause.startswith("PodGroup crew needs room for 3 Pods of 1 gpu device in one rack")
+        assert is_counted_rack or "claim " in cause.lower()
 
 
 @pytest.mark.slow

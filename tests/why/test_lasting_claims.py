@@ -96,11 +96,27 @@ def whatif(capsys, monkeypatch, tmp_path):
     [("busy-zone-of-volume", "start: it needs 4 nodes"), ("node-without-slice", "start: it needs 4 nodes")],
 )
 def test_headline_says_whether_it_counts_the_master_that_has_a_node(whatif, name, headline):
-    template = template_without_group(name)
+    assert headline in whatif(name, pytorch_job(template_without_group(name)))
+
+
+def test_headline_leaves_out_the_master_that_has_a_node_if_the_devices_cannot_be_counted(whatif):
+    options = [{"name": name, "deviceClassName": "gpu.nvidia.com", "count": 8} for name in "ab"]
+    either = {
+        "apiVersion": "resource.k8s.io/v1",
+        "kind": "ResourceClaimTemplate",
+        "metadata": {"name": "either"},
+        "spec": {"spec": {"devices": {"requests": [{"name": "gpu", "firstAvailable": options}]}}},
+    }
+    template = template_without_group("node-without-slice")
+    template["spec"]["resourceClaims"][0]["resourceClaimTemplateName"] = "either"
+    assert "1 of its 3 remaining Pods" in whatif("node-without-slice", either, pytorch_job(template))
+
+
+def pytorch_job(template):
     template["spec"]["containers"][0]["name"] = "pytorch"
     roles = {"Master": {"replicas": 1, "template": template}, "Worker": {"replicas": 3, "template": template}}
     job = {"apiVersion": "kubeflow.org/v1", "kind": "PyTorchJob", "metadata": {"name": "new"}}
-    assert headline in whatif(name, job | {"spec": {"pytorchReplicaSpecs": roles}})
+    return job | {"spec": {"pytorchReplicaSpecs": roles}}
 
 
 def test_gang_in_one_zone_is_told_of_the_disk_of_its_last_member(whatif):
