@@ -20,6 +20,8 @@ from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.tenants.read_names import ReadNames
+from ganger.audit.rejection_causes.examination import ExaminationCache
+from ganger.changes.past_harm import PastHarm
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
@@ -30,8 +32,6 @@ from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
-from ganger.why.operations.past_harm import PastHarm
-from ganger.why.rejection_causes.examination import ExaminationCache
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 from ganger.worker.cycle_worker import SERVER_LIMITS, Worker

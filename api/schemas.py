@@ -22,24 +22,24 @@ from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
 
 from ganger.api.replies import JSON
+from ganger.audit.rejection_items import RejectionCounts, RejectionPage
+from ganger.audit.story.items import StoryPage
+from ganger.changes.items import Changes
+from ganger.disagreements.listing import DisagreementList
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
-from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.timeline import Timeline
 from ganger.questions.named_objects import ResolvedName
+from ganger.quota.listing import QuotaListing
 from ganger.replay.replay import ReplayResult
 from ganger.report.totals import Report
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.why.answer.explanation import Brief, Explanation
-from ganger.why.disagreements.listing import DisagreementList
 from ganger.why.explaining.map_parts import NodeMap
-from ganger.why.operations.items import Changes
-from ganger.why.quota.listing import QuotaListing
-from ganger.why.story.items import StoryPage
 from ganger.why.waiting.overview_items import UnstartedJobs
 
 # Schemas of structs, in which each field has the docstring below its definition as its description.

@@ -21,11 +21,11 @@ from typing import Final, NamedTuple
 from ganger.api.access import UserAccess
 from ganger.api.errors import ServiceUnavailable, TooManyRequests, internal_error
 from ganger.api.search_turns import LimitedThrottle, Place, Turns
+from ganger.changes.items import Changes
+from ganger.changes.listing import ChangesSearch
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.store.log import EventLog
-from ganger.why.operations.items import Changes
-from ganger.why.operations.listing import ChangesSearch
 from ganger.worker.clocks import steady_us
 
 IDLE_US: Final = 60 * SECOND

@@ -16,12 +16,12 @@ from benchmarks.harness import THE_COST, Row
 from benchmarks.pool_cluster import PoolCluster
 from benchmarks.rejection_causes import TEAMS, plan_day
 from benchmarks.startup import median_usages
+from ganger.changes.items import Changes
+from ganger.changes.listing import list_changes
+from ganger.changes.past_harm import PastHarm
 from ganger.history.times.moments import Moment
 from ganger.store import tables
 from ganger.store.engine import open_store
-from ganger.why.operations.items import Changes
-from ganger.why.operations.listing import list_changes
-from ganger.why.operations.past_harm import PastHarm
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 

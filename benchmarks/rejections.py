@@ -17,11 +17,11 @@ from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.sample_logs import folded, recorded_jobs
 from benchmarks.workbench import scratch_store
 from examples import demo
-from ganger.history.rejection_items import RejectionPage
-from ganger.history.rejections import Paging, RejectionFilter, count_rejections, list_rejections
+from ganger.audit.rejection_causes.waits import WaitExaminer
+from ganger.audit.rejection_items import RejectionPage
+from ganger.audit.rejections import Paging, RejectionFilter, count_rejections, list_rejections
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
-from ganger.why.rejection_causes.waits import WaitExaminer
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 

@@ -13,13 +13,13 @@ from typing import Any, Final
 
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.workbench import scratch_store
+from ganger.audit.story.story import build_story_page
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.excerpt import Excerpt
 from ganger.store.engine import Store
 from ganger.testing.manifests import Manifest, composite, group_with_pods, node, pod
-from ganger.why.story.story import build_story_page
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker

@@ -9,6 +9,10 @@ docs/architecture.md has the table of the folders. To read the code, start with 
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from ganger.audit.rejection_items import RejectionCounts as RejectionCounts
+    from ganger.audit.rejection_items import RejectionPage as RejectionPage
+    from ganger.audit.story.items import StoryPage as StoryPage
+    from ganger.changes.items import Changes as Changes
     from ganger.domain.describing.effects import GroupQuorum as GroupQuorum
     from ganger.domain.describing.queue_listing import QueuedEntity as QueuedEntity
     from ganger.domain.errors import GangerError as GangerError
@@ -17,8 +21,6 @@ if TYPE_CHECKING:
     from ganger.domain.state.reducer import fold as fold
     from ganger.domain.state.state import State as State
     from ganger.history.log_pages import LogPage as LogPage
-    from ganger.history.rejection_items import RejectionCounts as RejectionCounts
-    from ganger.history.rejection_items import RejectionPage as RejectionPage
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.library.opening import read_events as read_events
@@ -30,25 +32,23 @@ if TYPE_CHECKING:
     from ganger.reproduce.reproduce import Reproduction as Reproduction
     from ganger.whatif.answer import WhatIf as WhatIf
     from ganger.why.answer.explanation import Explanation as Explanation
-    from ganger.why.operations.items import Changes as Changes
-    from ganger.why.story.items import StoryPage as StoryPage
 
 _MODULES = {
-    "Changes": "ganger.why.operations.items",
+    "Changes": "ganger.changes.items",
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
     "GroupQuorum": "ganger.domain.describing.effects",
     "LogPage": "ganger.history.log_pages",
     "OpenedCluster": "ganger.library.opened_cluster",
     "QueuedEntity": "ganger.domain.describing.queue_listing",
-    "RejectionCounts": "ganger.history.rejection_items",
-    "RejectionPage": "ganger.history.rejection_items",
+    "RejectionCounts": "ganger.audit.rejection_items",
+    "RejectionPage": "ganger.audit.rejection_items",
     "ReplayResult": "ganger.replay.replay",
     "Report": "ganger.report.totals",
     "Reproduction": "ganger.reproduce.reproduce",
     "State": "ganger.domain.state.state",
     "Step": "ganger.replay.steps",
-    "StoryPage": "ganger.why.story.items",
+    "StoryPage": "ganger.audit.story.items",
     "WhatIf": "ganger.whatif.answer",
     "apply": "ganger.domain.state.reducer",
     "decide": "ganger.domain.scheduling.cycle",

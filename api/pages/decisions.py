@@ -19,6 +19,17 @@ from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.routers.rejections import FilterQuery, make_examiner
 from ganger.api.url_parameters import state_as_of
+from ganger.audit.refusals.standing import REFUSED
+from ganger.audit.rejection_causes.waits import LATE_NOTE, FoldedWait
+from ganger.audit.rejection_items import NOT_EXAMINED
+from ganger.audit.rejections import (
+    STAGES,
+    Paging,
+    RejectionFilter,
+    count_rejections,
+    is_wanted_namespace,
+    rejection_notes,
+)
 from ganger.domain.describing.event_summaries import OUTCOME_LABELS, count_placed_pods, summarize_event
 from ganger.domain.describing.rejection_reasons import findings_reasons
 from ganger.domain.findings.phrase import Ref
@@ -27,20 +38,9 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import Advised, GroupAttempted
 from ganger.domain.log.observed_events import AGREES
 from ganger.history.history import decode_attempt_or_advice, require_attempt_payload
-from ganger.history.refusals.standing import REFUSED
-from ganger.history.rejection_items import NOT_EXAMINED
-from ganger.history.rejections import (
-    STAGES,
-    Paging,
-    RejectionFilter,
-    count_rejections,
-    is_wanted_namespace,
-    rejection_notes,
-)
 from ganger.history.selection import parse_period, select_decisions
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.why.rejection_causes.waits import LATE_NOTE, FoldedWait
 from ganger.worker.cluster import Cluster
 
 ROWS_PER_PAGE: Final = 25

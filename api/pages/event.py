@@ -19,7 +19,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.one_event import DescribedEvent, describe_event
 from ganger.history.recent_versions import is_dump
-from ganger.why.quota.tree import has_queues
+from ganger.quota.tree import has_queues
 
 router = page_router()
 

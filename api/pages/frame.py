@@ -42,9 +42,9 @@ from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
 from ganger.history.times.present import default_period_end
+from ganger.quota.tree import has_queues
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.case.case import SCHEDULED_KINDS
-from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import http_status_code
 

@@ -18,9 +18,9 @@ from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.routers.changes import ChangesQuery, wait_for_changes
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.url_parameters import MAX_INT64, parse_time, state_as_of
+from ganger.changes.items import Changes
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.timeline import TimeWindow
-from ganger.why.operations.items import Changes
 from ganger.worker.cluster import Cluster
 
 _PERIOD_PARAMETERS: Final = ("since", "from", "until", "to")

@@ -12,8 +12,8 @@ from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router
 from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of
-from ganger.why.quota.listing import FEW_JOBS, QuotaQueue, queues_with_tree_depth
-from ganger.why.quota.tree import build_quota_listing, filter_listing
+from ganger.quota.listing import FEW_JOBS, QuotaQueue, queues_with_tree_depth
+from ganger.quota.tree import build_quota_listing, filter_listing
 
 QUEUES_PER_PAGE: Final = 25
 JOBS_PER_PAGE: Final = 50

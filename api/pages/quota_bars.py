@@ -4,7 +4,7 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.why.quota.listing import QuotaFigures
+from ganger.quota.listing import QuotaFigures
 
 
 class BarPart(NamedTuple):

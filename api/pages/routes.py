@@ -36,6 +36,8 @@ from ganger.api.pages.would_help import remedies_template_values, render_remedie
 from ganger.api.subjects import find_job_for_path, parse_history_kind, parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of, parse_moment, state_as_of, state_for_user
+from ganger.audit.story.job_in_time import job_wait_chart_data
+from ganger.audit.story.past_job import PastJob
 from ganger.domain.describing.figures import VerdictKind, format_subject
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
@@ -66,8 +68,6 @@ from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
-from ganger.why.story.job_in_time import job_wait_chart_data
-from ganger.why.story.past_job import PastJob
 from ganger.worker.cluster import Cluster
 
 ROWS_PER_PAGE: Final = 200

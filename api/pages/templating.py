@@ -16,6 +16,7 @@ from ganger.api.pages import formatting
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.quota_bars import quota_bar_parts
 from ganger.api.pages.stages import build_stage_row, css_tone_of
+from ganger.changes import wording as operation_words
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN, count_noun
@@ -27,7 +28,6 @@ from ganger.why.answer import headline as answer
 from ganger.why.answer.folded_tree import fold_tree, groups_of_headline
 from ganger.why.answer.shown_changes import change_lines, describe_search_limits
 from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait_time_and_attempts
-from ganger.why.operations import wording as operation_words
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))

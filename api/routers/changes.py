@@ -17,12 +17,12 @@ from ganger.api.schemas import openapi_responses
 from ganger.api.shared_searches import Question, SharedSearch, SharedSearches
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import MAX_INT64, parse_optional_moment
+from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
+from ganger.changes.items import Changes, SearchProgress
+from ganger.changes.listing import ChangesSearch
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
-from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.history.times.moments import MOMENT_FORMS, as_start_of_period
-from ganger.why.operations.items import Changes, SearchProgress
-from ganger.why.operations.listing import ChangesSearch
 
 _OWN_JOBS_NOTE: Final = "The answer has only the jobs of the namespaces in which you may list Pods."
 _GOES_ON_NOTE: Final = "The server goes on searching. Ask again within a minute to get the whole answer."

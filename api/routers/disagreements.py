@@ -10,9 +10,9 @@ from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.url_parameters import parse_optional_moment
+from ganger.disagreements.listing import DisagreementList, find_disagreements
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.store.skipped_damage import skipping_damage
-from ganger.why.disagreements.listing import DisagreementList, find_disagreements
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRoute)
 

@@ -23,6 +23,7 @@ from ganger.api.url_parameters import (
     pick_aliased_parameter,
     state_as_of,
 )
+from ganger.audit.story.items import StoryPage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
 from ganger.history.excerpt import Excerpt, ExcerptBound
@@ -35,7 +36,6 @@ from ganger.history.times.moments import MOMENT_FORMS
 from ganger.questions.named_objects import Purpose
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
-from ganger.why.story.items import StoryPage
 from ganger.worker.cluster import Cluster
 
 
@@ -128,7 +128,7 @@ def _history_response(
 ) -> Response:
     excerpt = _history_selection_from_query(cluster, ref, query)
     if query.view == "story":
-        from ganger.why.story.story import build_story_page  # it loads all that explains a refusal
+        from ganger.audit.story.story import build_story_page  # it loads all that explains a refusal
 
         story = build_story_page(
             excerpt,

@@ -13,9 +13,9 @@ from ganger.api.schemas import openapi_responses
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, copy_of_state_as_of, state_as_of
 from ganger.domain.describing.queue_listing import QueueListing
-from ganger.why.quota.listing import QuotaListing
-from ganger.why.quota.tree import build_quota_listing, filter_listing
-from ganger.why.waiting.queue import queue_listing_of
+from ganger.queue.listing import queue_listing_of
+from ganger.quota.listing import QuotaListing
+from ganger.quota.tree import build_quota_listing, filter_listing
 
 Wide = Annotated[bool, Query(description="also which jobs use what each entity lacks, and which overtook it")]
 

@@ -21,10 +21,9 @@ from ganger.api.schemas import openapi_responses
 from ganger.api.selection_query import SelectionQuery
 from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
 from ganger.api.url_parameters import check_not_future
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD, find_kind
-from ganger.history.rejection_items import Rejection, RejectionCounts, RejectionPage
-from ganger.history.rejections import (
+from ganger.audit.rejection_causes.waits import WaitExaminer
+from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
+from ganger.audit.rejections import (
     DEFAULT_DEADLINE_S,
     GROUPINGS,
     LONGEST_SERVER_DEADLINE_S,
@@ -34,8 +33,9 @@ from ganger.history.rejections import (
     find_rejections,
     needs_examiner,
 )
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD, find_kind
 from ganger.store.skipped_damage import skipping_damage
-from ganger.why.rejection_causes.waits import WaitExaminer
 from ganger.worker.cluster import Cluster
 
 _PAGE_SIZE: Final = 100

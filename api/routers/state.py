@@ -14,7 +14,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
-from ganger.why.waiting.queue import queue_listing_of
+from ganger.queue.listing import queue_listing_of
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 

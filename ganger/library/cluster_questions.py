@@ -31,16 +31,16 @@ from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
+    from ganger.audit.rejection_items import RejectionCounts, RejectionPage
+    from ganger.audit.story.items import StoryPage
+    from ganger.changes.items import Changes
     from ganger.history.log_pages import LogPage
-    from ganger.history.rejection_items import RejectionCounts, RejectionPage
     from ganger.replay.replay import ReplayResult
     from ganger.replay.steps import Step
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
     from ganger.whatif.answer import WhatIf
     from ganger.why.answer.explanation import Explanation
-    from ganger.why.operations.items import Changes
-    from ganger.why.story.items import StoryPage
 
 
 class ClusterQuestions(ABC):
@@ -148,7 +148,7 @@ class ClusterQuestions(ABC):
         `namespace`, `job` or `gang`, count them instead. With `explain`, each item has the `cause` that `why`
         finds, or None after `deadline` seconds.
         """
-        from ganger.history.rejections import WHOLE_LIST, RejectionFilter
+        from ganger.audit.rejections import WHOLE_LIST, RejectionFilter
 
         with silence_cli_output():
             period = _parse_period(since, until)

@@ -15,21 +15,21 @@ from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
+    from ganger.audit.rejection_items import RejectionCounts, RejectionPage
+    from ganger.audit.rejections import Paging, RejectionFilter
+    from ganger.audit.story.items import StoryPage
+    from ganger.changes.items import Changes
     from ganger.domain.describing.queue_listing import QueueListing
     from ganger.history.excerpt import Excerpt
     from ganger.history.history import HistoryEntry
     from ganger.history.log_pages import LogPage
-    from ganger.history.rejection_items import RejectionCounts, RejectionPage
-    from ganger.history.rejections import Paging, RejectionFilter
     from ganger.history.times.moments import Moment
     from ganger.questions.requested_changes import WhatIfOptions
+    from ganger.quota.listing import QuotaListing
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
     from ganger.whatif.answer import WhatIf
     from ganger.why.answer.explanation import Explanation
-    from ganger.why.operations.items import Changes
-    from ganger.why.quota.listing import QuotaListing
-    from ganger.why.story.items import StoryPage
     from ganger.why.waiting.overview_items import UnstartedJobs
 
 _HINT_SEARCH_S = 2.0
@@ -139,7 +139,7 @@ class LocalQuestions:
 
     @skipping_damage()
     def queue(self, *, at: str | None, wide: bool) -> "QueueListing":
-        from ganger.why.waiting.queue import queue_listing_of
+        from ganger.queue.listing import queue_listing_of
 
         cluster = self.cluster
         moment = parse_moment_option(cluster, at)
@@ -150,7 +150,7 @@ class LocalQuestions:
     @skipping_damage()
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
         """Return the tree of quota queues, or only the part related to `queue`."""
-        from ganger.why.quota.tree import build_quota_listing, filter_listing
+        from ganger.quota.tree import build_quota_listing, filter_listing
 
         cluster = self.cluster
         if (moment := parse_moment_option(cluster, at)) is None:
@@ -179,8 +179,8 @@ class LocalQuestions:
         self, period: PeriodQuery, *, position: int | None, with_harmless: bool, deadline: float | None
     ) -> "Changes":
         """Return the operations of a period, or the operation at `position`. Shows progress on a terminal."""
+        from ganger.changes.listing import list_changes
         from ganger.history.times.moments import as_start_of_period
-        from ganger.why.operations.listing import list_changes
 
         since = parse_moment_option(self.cluster, period.since, "--since", may_precede=True)
         until = parse_moment_option(self.cluster, period.until, "--until")
@@ -219,7 +219,7 @@ class LocalQuestions:
         before: int | None = None,
     ) -> "StoryPage":
         """Return one page of an object's condensed history; `before` is a log position for paging."""
-        from ganger.why.story.story import build_story_page
+        from ganger.audit.story.story import build_story_page
 
         excerpt = self._history_excerpt_for(target, period)
         return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
@@ -236,7 +236,7 @@ class LocalQuestions:
         deadline: float | None = None,
     ) -> "RejectionPage | RejectionCounts":
         """Return the rejections that pass a filter, or their counts. A `target` has its own namespace."""
-        from ganger.history.rejections import find_rejections, needs_examiner
+        from ganger.audit.rejections import find_rejections, needs_examiner
 
         since = resolve_local_time(self.cluster, wanted.since, "--since")
         wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
@@ -244,7 +244,7 @@ class LocalQuestions:
             wanted = replace(wanted, namespace=None, object=resolve_history_target(self.cluster, target))
         examiner = None
         if needs_examiner(wanted, by, explain=explain):
-            from ganger.why.rejection_causes.waits import WaitExaminer
+            from ganger.audit.rejection_causes.waits import WaitExaminer
 
             examiner = WaitExaminer(self.cluster, deadline)
         return find_rejections(self.cluster, wanted, by=by, paging=paging, examiner=examiner)

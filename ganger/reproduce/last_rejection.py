@@ -2,12 +2,12 @@
 
 from typing import NamedTuple
 
+from ganger.audit.rejections import Paging, RejectionFilter, select_rejections
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
-from ganger.history.rejections import Paging, RejectionFilter, select_rejections
 from ganger.history.selection import can_be_scheduled
 from ganger.history.times.moments import Moment, resolve_moment
 from ganger.history.times.present import present_time

@@ -17,6 +17,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from ganger.disagreements.halving import drop_unneeded
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
@@ -28,7 +29,6 @@ from ganger.reproduce.fields import FieldPath, optional_fields, without_fields
 from ganger.reproduce.objects import dump_of
 from ganger.reproduce.rerun import Rerun, completed_for_admission, rerun
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.disagreements.halving import drop_unneeded
 from ganger.why.question import resolve_kind_in_log
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of

@@ -24,8 +24,8 @@ from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
+    from ganger.changes.next_runs import BlockedRun, NextRuns
     from ganger.report.rows import JobRow
-    from ganger.why.operations.next_runs import BlockedRun, NextRuns
 
 _JOBS_NOT_READ: Final = (
     "The next runs of the jobs of the last seven days were not tested, since these were not read in time."
@@ -62,7 +62,7 @@ def runs_blocked_by_change(
     with_change = case_in_fork(forks[1], NO_JOB)
     if all(_is_harmless(each, with_change) for each in outcomes):
         return (), ()
-    from ganger.why.operations.next_runs import blocked_cron_runs
+    from ganger.changes.next_runs import blocked_cron_runs
 
     logged = Case(parent, parent.state_at(moment.position), moment.now, NO_JOB)
     without, changed = (replace(case_in_fork(fork, NO_JOB), original=logged) for fork in forks)
@@ -109,8 +109,8 @@ def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:
 def _blocked_runs_of_past_jobs(
     logged: Case, forks: tuple[Case, Case], late: Callable[[], bool]
 ) -> "NextRuns":
+    from ganger.changes.next_runs import NextRuns, blocked_next_runs
     from ganger.report.projection import ProjectionStopped, build_projection
-    from ganger.why.operations.next_runs import NextRuns, blocked_next_runs
 
     try:
         rows = build_projection(logged.cluster, logged.now - WEEK_US, logged.now, late).jobs

@@ -5,12 +5,12 @@ from itertools import islice
 from typing import Final
 
 from ganger.domain.findings.phrase import Ref
+from ganger.queue.observed_queue import gated_gangs
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_admissions import AdmissionComparison
 from ganger.why.case.case import Case
 from ganger.why.case.room_once_admitted import dry_run_once_admitted, unknown_room_reason
-from ganger.why.waiting.observed_queue import gated_gangs
 
 _MAX_GANGS: Final = 100
 

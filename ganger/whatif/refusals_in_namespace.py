@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.audit.refusals.by_api_server import jobs_in_state
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
@@ -18,7 +19,6 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.creation.refusals import CreationRefusal, refusal_in_status
 from ganger.domain.workloads.read_kinds.policies import ADMISSION_POLICY
 from ganger.history.lookup.jobs import top_owner_of
-from ganger.history.refusals.by_api_server import jobs_in_state
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission

@@ -11,14 +11,14 @@ import pytest
 from ganger.api import shared_searches
 from ganger.api.concurrency_limits import ConcurrencyLimit
 from ganger.api.search_turns import LimitedThrottle
+from ganger.changes import listing
+from ganger.changes.items import Changes
+from ganger.changes.listing import list_changes
 from ganger.cli.source.client import Client
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import SECOND
 from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import node, pod
-from ganger.why.operations import listing
-from ganger.why.operations.items import Changes
-from ganger.why.operations.listing import list_changes
 from ganger.worker.cycle_worker import Worker
 from support.pages.html_pages import Page
 from support.running.api_world import GANGER_V1

@@ -4,6 +4,7 @@ import csv
 
 import pytest
 
+from ganger.audit.story.story import build_story_page
 from ganger.cli.text.report import render_report, report_csv
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
@@ -12,7 +13,6 @@ from ganger.history.excerpt import Excerpt
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
-from ganger.why.story.story import build_story_page
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.running.api_world import GROUPS, NODES, PODS

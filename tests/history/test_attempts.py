@@ -5,13 +5,13 @@ import re
 
 import pytest
 
+from ganger.audit.rejections import RejectionFilter, list_rejections
+from ganger.audit.story.story import build_story_page
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.history.excerpt import Excerpt
-from ganger.history.rejections import RejectionFilter, list_rejections
 from ganger.history.timeline import build_timeline
 from ganger.why.question import why
-from ganger.why.story.story import build_story_page
 from support.commands.cli_world import Ganger
 from support.objects.mixed_gpus import job_with
 from support.paths import DATA

@@ -4,14 +4,14 @@ import json
 
 import pytest
 
+from ganger.audit.rejections import RejectionFilter, list_rejections
+from ganger.audit.story.story import build_story_page
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.excerpt import Excerpt
-from ganger.history.rejections import RejectionFilter, list_rejections
 from ganger.history.selection import object_events
 from ganger.why.question import why
-from ganger.why.story.story import build_story_page
 from support.objects.labelled_recordings import deletion_of_jobs, until_refusal, with_gang
 from support.running.observed import observed
 

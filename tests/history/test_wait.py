@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodAdded, PodBound
 from ganger.history import wait
+from ganger.queue import listing as queue_contention
+from ganger.queue.listing import queue_listing_of
 from ganger.store.engine import Store
 from ganger.testing.strategies import CLASSES
 from ganger.why.answer.explanation import Explanation
-from ganger.why.waiting import queue as queue_contention
-from ganger.why.waiting.queue import queue_listing_of
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.questions.asking import case_of
 from support.running.live_cluster import Live

@@ -7,10 +7,10 @@ from random import Random
 
 import pytest
 
+from ganger.audit import rejections_of_period
+from ganger.audit.rejections import Paging, RejectionFilter, find_rejections
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.history import rejections_of_period
-from ganger.history.rejections import Paging, RejectionFilter, find_rejections
 from ganger.replay.exporting.retention import prune
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

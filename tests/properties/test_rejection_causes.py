@@ -9,15 +9,15 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 import ganger
+from ganger.audit.rejection_causes.waits import WaitExaminer
+from ganger.audit.rejections import Paging, RejectionFilter, find_rejections
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD, kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.log.upcasters import encode_event_for_append
-from ganger.history.rejections import Paging, RejectionFilter, find_rejections
 from ganger.replay.exporting.retention import prune
 from ganger.why.question import why
-from ganger.why.rejection_causes.waits import WaitExaminer
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker

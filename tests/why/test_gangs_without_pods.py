@@ -14,12 +14,12 @@ from hypothesis import strategies as st
 
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.queue.listing import queue_listing_of
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from ganger.whatif.whatif import whatif
 from ganger.why.case.room_once_admitted import describe_total_shortage
 from ganger.why.question import why
-from ganger.why.waiting.queue import queue_listing_of
 from support.commands.odd_input import paths
 from support.objects import devices, volumes
 from support.objects.build import Manifest, node, pod

@@ -7,9 +7,9 @@ import pytest
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import NODE, POD_GROUP
 from ganger.domain.workloads.gang_systems.missing_quota import parse_missing_quota
+from ganger.queue.listing import queue_listing_of
 from ganger.whatif.whatif import whatif
 from ganger.why.question import why
-from ganger.why.waiting.queue import queue_listing_of
 from support.objects.build import node
 from support.running.observed import RECORDINGS, observed, read_changes, recorded
 

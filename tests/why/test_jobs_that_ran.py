@@ -2,13 +2,13 @@
 
 import pytest
 
+from ganger.audit.story.story import build_story_page
 from ganger.cli.text.overview import render_unstarted_jobs
 from ganger.cli.text.why import render_why
 from ganger.domain.findings.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.why.answer.headline import describe_job_state, headline_of
 from ganger.why.question import why_job
-from ganger.why.story.story import build_story_page
 from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod, subject
 from support.questions.asking import answer

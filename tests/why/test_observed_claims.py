@@ -8,17 +8,17 @@ from pathlib import Path
 import pytest
 
 from ganger.cli.text.whatif import render_whatif
+from ganger.disagreements.listing import find_disagreements
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.volumes.facts import with_selected_node
+from ganger.queue.listing import queue_listing_of
 from ganger.store.files.compression import open_archive
 from ganger.testing.manifests import pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
-from ganger.why.disagreements.listing import find_disagreements
 from ganger.why.question import why
-from ganger.why.waiting.queue import queue_listing_of
 from support.objects import volumes
 from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
 from support.objects.devices import Manifest, allocated, claim

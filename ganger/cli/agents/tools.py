@@ -14,6 +14,7 @@ from msgspec import to_builtins
 from msgspec.structs import replace
 from pydantic import Field
 
+from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.cli.agents import results
 from ganger.cli.agents.name_hints import format_closest_names, suggesting_waiting_jobs, waiting_jobs_hint
 from ganger.cli.agents.source import ServedSource, ToolCallContext
@@ -30,7 +31,6 @@ from ganger.cli.source.backends import Questions
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.questions.errors import CannotDo
 from ganger.questions.manifest_files import PastedText
 from ganger.questions.requested_changes import (
@@ -40,12 +40,12 @@ from ganger.questions.requested_changes import (
     read_change_manifests,
 )
 from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
+from ganger.quota.listing import QuotaListing
+from ganger.quota.tree import filter_listing
 from ganger.report.summary import summary_sentences
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
 from ganger.tables.unsafe_characters import escape_unsafe_characters
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
-from ganger.why.quota.listing import QuotaListing
-from ganger.why.quota.tree import filter_listing
 from ganger.why.waiting.overview_items import UnstartedJob
 
 Answer: TypeAlias = dict[str, Any]

@@ -5,6 +5,15 @@ from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
+from ganger.audit.story.items import StoryItem
+from ganger.changes.items import Changes, ListedOperation
+from ganger.changes.wording import (
+    EARLIER_HEADING,
+    ChangesWording,
+    group_by_cause,
+    group_by_harm,
+    in_listed_order,
+)
 from ganger.cli.agents.results import Said
 from ganger.cli.console import staleness_notes
 from ganger.cli.text.whatif import (
@@ -15,6 +24,7 @@ from ganger.cli.text.whatif import (
 )
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
+from ganger.quota.listing import QuotaQueue
 from ganger.whatif.affected_jobs import JobDifference, largest_shift_first
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.overall_result import effects_on_other_jobs
@@ -32,16 +42,6 @@ from ganger.why.answer.headline import (
 )
 from ganger.why.answer.shown_changes import describe_search_limits
 from ganger.why.answer.stop_lines import all_stop_lines
-from ganger.why.operations.items import Changes, ListedOperation
-from ganger.why.operations.wording import (
-    EARLIER_HEADING,
-    ChangesWording,
-    group_by_cause,
-    group_by_harm,
-    in_listed_order,
-)
-from ganger.why.quota.listing import QuotaQueue
-from ganger.why.story.items import StoryItem
 from ganger.why.waiting.overview_items import UnstartedJob
 
 Fields = dict[str, Any]

@@ -18,7 +18,7 @@ from ganger.store.skipped_damage import skipping_damage
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 if TYPE_CHECKING:
-    from ganger.why.disagreements.listing import DisagreementList, SchedulerDisagreement
+    from ganger.disagreements.listing import DisagreementList, SchedulerDisagreement
 
 
 @click.command()
@@ -53,8 +53,8 @@ def command(
     `ganger apply`. Exit code 1: there is a disagreement; 2: none was found, but a part of the log is damaged.
     """
     from ganger.cli.source.backends import open_for_reading
+    from ganger.disagreements.listing import find_disagreements
     from ganger.questions.named_objects import Purpose, resolve_name
-    from ganger.why.disagreements.listing import find_disagreements
 
     with open_for_reading(settings) as cluster, skipping_damage():
         first, last = (

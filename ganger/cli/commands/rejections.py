@@ -4,14 +4,14 @@ import sys
 
 import click
 
+from ganger.audit.rejection_items import RejectionCounts, RejectionPage
+from ganger.audit.rejections import DEFAULT_DEADLINE_S, GROUPINGS, STAGES, Paging, RejectionFilter
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.domain.findings.finding import Stage
-from ganger.history.rejection_items import RejectionCounts, RejectionPage
-from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, STAGES, Paging, RejectionFilter
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery

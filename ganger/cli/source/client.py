@@ -16,6 +16,10 @@ from urllib.parse import SplitResult, quote, urlencode
 import msgspec
 from urllib3 import BaseHTTPResponse
 
+from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
+from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
+from ganger.audit.story.items import StoryItem, StoryPage
+from ganger.changes.items import Changes, SearchProgress
 from ganger.cli.errors import FromServer
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
@@ -26,8 +30,6 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.history import HistoryEntry, to_history_entries
-from ganger.history.rejection_items import Rejection, RejectionCounts, RejectionPage
-from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.history.timeline import Timeline
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import resolve_local_time_by_clock
@@ -36,6 +38,7 @@ from ganger.questions.notes import print_note_once, warn
 from ganger.questions.open_cluster import check_cluster_name
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.questions.targets import NameQuery
+from ganger.quota.listing import QuotaListing
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
@@ -44,9 +47,6 @@ from ganger.store.chain import StoredEvent
 from ganger.whatif.answer import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import with_headline
-from ganger.why.operations.items import Changes, SearchProgress
-from ganger.why.quota.listing import QuotaListing
-from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.waiting.overview_items import UnstartedJobs
 
 TIMEOUT_S = 60

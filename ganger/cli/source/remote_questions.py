@@ -4,14 +4,16 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
+from ganger.audit.rejection_items import RejectionCounts, RejectionPage
+from ganger.audit.rejections import Paging, RejectionFilter
+from ganger.audit.story.items import StoryPage
+from ganger.changes.items import Changes, SearchProgress
 from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client
 from ganger.cli.source.remote_names import resolve_name_on_server
 from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.history.history import HistoryEntry
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
-from ganger.history.rejection_items import RejectionCounts, RejectionPage
-from ganger.history.rejections import Paging, RejectionFilter
 from ganger.questions.named_objects import Purpose, ResolvedName
 from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
@@ -19,8 +21,6 @@ from ganger.report.totals import GroupBy, Report
 from ganger.whatif.answer import WhatIf, mark_uncertain_starts_unknown
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.why.answer.explanation import Explanation
-from ganger.why.operations.items import Changes, SearchProgress
-from ganger.why.story.items import StoryPage
 
 if TYPE_CHECKING:
     from ganger.questions.requested_changes import WhatIfOptions

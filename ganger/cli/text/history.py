@@ -6,12 +6,12 @@ from typing import Final
 
 from rich.text import Text
 
+from ganger.audit.story.items import StoryItem, StoryPage
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, Cell, TextLines, wrap_lines
 from ganger.cli.text.tables import BELOW_INDENT, add_listing_table
 from ganger.domain.kube.times import truncate_to_seconds
 from ganger.history.history import HistoryEntry
-from ganger.why.story.items import StoryItem, StoryPage
 
 _STORY_COLUMNS, _MICROSECONDS, _NARROWEST_TEXT = 43, 7, 24
 """The columns before the text of a story, those that `wide` adds, and the fewest for the text.

@@ -7,12 +7,8 @@ from typing import Final
 from rich.cells import cell_len
 from rich.text import Text
 
-from ganger.cli.console import Screen, align_columns, escape_to_one_line
-from ganger.cli.text.lines import FAINT, LABEL, TextLines, wrap_lines
-from ganger.cli.text.short_answer import remedy_lines
-from ganger.cli.text.tables import add_table
-from ganger.why.operations.items import Changes, ListedOperation
-from ganger.why.operations.wording import (
+from ganger.changes.items import Changes, ListedOperation
+from ganger.changes.wording import (
     EARLIER_HEADING,
     ChangesWording,
     SameHarm,
@@ -20,6 +16,10 @@ from ganger.why.operations.wording import (
     group_by_harm,
     in_listed_order,
 )
+from ganger.cli.console import Screen, align_columns, escape_to_one_line
+from ganger.cli.text.lines import FAINT, LABEL, TextLines, wrap_lines
+from ganger.cli.text.short_answer import remedy_lines
+from ganger.cli.text.tables import add_table
 
 _HEADERS: Final = ("POSITION", "WHEN", "BY")
 _GAP: Final = "  "

@@ -11,8 +11,8 @@ from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, queues_with_tree_depth
 from ganger.why.answer.detail_lines import HIDDEN_JOB
-from ganger.why.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, queues_with_tree_depth
 
 _QUOTA_COLUMNS: Final = (
     "NAME",

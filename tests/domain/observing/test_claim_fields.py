@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from ganger.disagreements.minimal_manifests import volume_manifests
 from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
 from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.observing.observer import Observer
@@ -14,7 +15,6 @@ from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
 from ganger.tables.printer_columns import build_table
 from ganger.tables.table_facts import TableFacts
 from ganger.testing.memory_cluster import MemoryCluster
-from ganger.why.disagreements.minimal_manifests import volume_manifests
 from support.objects.build import Manifest, group
 from support.objects.claim_kinds import example, examples
 from support.running.observed import added, observed

@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from ganger.why.operations import listing
+from ganger.changes import listing
 
 
 class HeldSearches:

@@ -18,8 +18,8 @@ from contextlib import closing
 
 import msgspec
 
+from ganger.changes.listing import list_changes
 from ganger.domain.findings.phrase import Ref
-from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
 from support.stores.empty_store import open_new_store
 from support.twins.play import Start, starts_once_taken_back

@@ -3,8 +3,8 @@
 import pytest
 
 import ganger
+from ganger.changes.listing import list_changes
 from ganger.domain.findings.phrase import Ref
-from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
 from support.paths import DATA
 from support.twins.backlog import Backlog, node, sample

@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
+from ganger.changes.listing import list_changes
 from ganger.cli.text.why import render_why
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -2,10 +2,10 @@
 
 import pytest
 
+from ganger.changes.listing import list_changes
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.testing.manifests import node, pod
-from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
 from support.running.changing_cluster import ChangingCluster
 

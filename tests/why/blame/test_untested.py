@@ -6,12 +6,12 @@ from random import Random
 
 import pytest
 
+from ganger.changes.listing import list_changes
 from ganger.cli.agents.views import changes_result_fields
 from ganger.cli.console import Screen
 from ganger.cli.text.operations import render_one_operation, render_operations
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.why.operations.listing import list_changes
 from ganger.why.question import search_budget, why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

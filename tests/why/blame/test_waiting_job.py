@@ -2,10 +2,10 @@
 
 import pytest
 
+from ganger.changes.listing import list_changes
+from ganger.changes.wording import ChangesWording, in_listed_order
 from ganger.domain.findings.phrase import Ref
 from ganger.testing.manifests import GPU
-from ganger.why.operations.listing import list_changes
-from ganger.why.operations.wording import ChangesWording, in_listed_order
 from ganger.why.question import search_budget, why_job
 from support.suite.rounds import SIZE
 from support.twins.backlog import Backlog, node, sample

@@ -8,7 +8,7 @@ import pytest
 
 from ganger.domain.quota.gang_queues import GangQueue
 from ganger.domain.quota.kai import divide_among_siblings
-from ganger.why.quota.gang_queues import kai_queues
+from ganger.quota.gang_queues import kai_queues
 from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
 

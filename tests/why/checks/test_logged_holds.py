@@ -6,6 +6,7 @@ from io import BytesIO
 
 import pytest
 
+from ganger.audit.story.story import build_story_page
 from ganger.domain.describing.difference import diff_states
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
@@ -24,7 +25,6 @@ from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why
-from ganger.why.story.story import build_story_page
 from ganger.why.trial.trial import Trial
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

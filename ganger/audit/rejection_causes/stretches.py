@@ -1,0 +1,172 @@
+"""Reads which rejections of a scheduler can share an examination. This needs no State.
+
+A group is pending until a member gets a node, or the group is deleted. The equal Pods of a job without a
+group are pending together, until none of the rejected Pods is left. The turns of `reexamination.py` divide
+that time into *stretches*. They depend only on earlier events, so they are the same for each page and period.
+"""
+
+from bisect import bisect
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+import msgspec
+
+from ganger.audit.reexamination import WaitTurns, pod_likeness
+from ganger.audit.rejection_causes.examination import deletes_gang, ends_wait
+from ganger.domain.findings.finding import Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log import events as ev
+from ganger.domain.state.stored_manifests import SpecCache, read_pod
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
+from ganger.history.change_ranges import ChangeRanges
+from ganger.history.followed_pods import decode_in_order
+from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.store.chain import StoredEvent
+from ganger.worker.cluster import Cluster
+
+_LONGEST_PREFIX: Final = 52
+"""A Pod's name keeps so much of a long job name, besides an index and a random suffix."""
+
+
+@dataclass(eq=False)
+class Stretch:
+    """Rejections without a turn between them, in order.
+
+    `after_placement` has the positions of those that follow the placement of an equal Pod.
+    """
+
+    rejections: list[LoggedRejection] = field(default_factory=list)
+    after_placement: set[int] = field(default_factory=set)
+
+
+class _PendingTime:
+    """The rejections of a group, or of the equal Pods of a job, while they lack nodes."""
+
+    def __init__(self, turns: WaitTurns) -> None:
+        self._turns = turns
+        self.rejections: list[LoggedRejection] = []
+        self.placements: list[int] = []
+        self.pending: set[str] = set()
+
+    def split_at_turns(self) -> list[Stretch]:
+        stretches = [Stretch(self.rejections[:1])]
+        for rejection in self.rejections[1:]:
+            previous = stretches[-1].rejections[-1].position
+            if self._turns.has_turn(previous, rejection.position):
+                stretches.append(Stretch())
+            elif bisect(self.placements, previous) < bisect(self.placements, rejection.position):
+                stretches[-1].after_placement.add(rejection.position)
+            stretches[-1].rejections.append(rejection)
+        return stretches
+
+
+class _Version(NamedTuple):
+    """From `position` on, a gang waits together with the gangs that have the same `owner` and `likeness`."""
+
+    position: int
+    owner: Ref
+    likeness: Hashable = None
+
+
+class PendingTimes:
+    """Reads the pending times of jobs, up to the position `last`. Each job is read once."""
+
+    def __init__(self, cluster: Cluster, last: int) -> None:
+        self._log = cluster.log
+        self._last = last
+        self._reader = RejectionReader(cluster)
+        self._changes = ChangeRanges(cluster, last)
+        self._pod_specs = SpecCache()
+        self._by_position: dict[int, _PendingTime] = {}
+
+    def stretches_around(self, rejection: LoggedRejection) -> list[Stretch]:
+        """Return the stretches of a rejection's pending time; none if the log was pruned meanwhile."""
+        if rejection.stage is not Stage.SCHEDULING:  # it includes its repeats, and has one cause
+            return [Stretch([rejection])]
+        if rejection.position not in self._by_position:
+            gang = rejection.gang
+            histories = {gang: list(self._log.history(gang, until=self._last))}
+            owner = _version_at(list(self._versions_of(gang, histories[gang])), rejection).owner
+            if owner.subject != gang:
+                pods = self._log.subjects_with_prefix(_prefix_of_pods(owner))
+                others = sorted({owner.subject, *pods} - {gang})
+                for subject, event in self._log.events_with_their_subject(others, until=self._last):
+                    histories.setdefault(subject, []).append(event)
+            self._follow(owner, histories)
+        time = self._by_position.get(rejection.position)
+        return [] if time is None else time.split_at_turns()
+
+    def _versions_of(self, gang: str, history: Iterable[StoredEvent]) -> Iterator[_Version]:
+        ref = Ref.parse(gang)
+        yield _Version(0, ref)
+        if ref.kind != POD.name:
+            return
+        for event in decode_in_order(history):
+            match event.payload:
+                case ev.PodAdded(object=manifest) | ev.PodUpdated(object=msgspec.Raw() as manifest):
+                    likeness = pod_likeness(self._pod_specs.read(read_pod(manifest)))
+                    yield _Version(event.position, _owner_of(ref, manifest), likeness)
+                case _:
+                    pass
+
+    def _follow(self, owner: Ref, histories: Mapping[str, Sequence[StoredEvent]]) -> None:
+        """Give each rejection of the owner's gangs its pending time."""
+        versions = {gang: list(self._versions_of(gang, history)) for gang, history in histories.items()}
+        own = {
+            gang: history
+            for gang, history in histories.items()
+            if any(each.owner == owner for each in versions[gang])
+        }
+        events = [event for history in own.values() for event in history]
+        turns = WaitTurns(owner.namespace, events, self._changes)
+        by_likeness: defaultdict[Hashable, _PendingTime] = defaultdict(lambda: _PendingTime(turns))
+        likeness_by_gang: dict[str, Hashable] = {}
+        for gang, step in sorted(self._steps_of(own, events), key=lambda each: each[1].position):
+            version = _version_at(versions[gang], step)
+            is_rejected = isinstance(step, LoggedRejection) and version.owner == owner
+            if gang in likeness_by_gang and not (is_rejected and likeness_by_gang[gang] == version.likeness):
+                left = likeness_by_gang.pop(gang)
+                by_likeness[left].pending.remove(gang)
+                if not by_likeness[left].pending:
+                    del by_likeness[left]
+            time = by_likeness[version.likeness]
+            if isinstance(step, StoredEvent):
+                if not deletes_gang(gang, step):
+                    time.placements.append(step.position)
+            elif is_rejected:
+                time.rejections.append(step)
+                time.pending.add(gang)
+                likeness_by_gang[gang] = version.likeness
+                self._by_position[step.position] = time
+
+    def _steps_of(
+        self, histories: Mapping[str, Sequence[StoredEvent]], events: Sequence[StoredEvent]
+    ) -> Iterator[tuple[str, LoggedRejection | StoredEvent]]:
+        """Yield the rejections of some gangs and the events that end their waits, each with its gang."""
+        for gang, history in histories.items():
+            yield from ((gang, event) for event in history if ends_wait(gang, event))
+        rejections = self._reader.read_containing(events, 0, self._last, newest_first=False)
+        yield from ((each.gang, each) for each in rejections if each.gang in histories)
+
+
+def _version_at(versions: Sequence[_Version], step: LoggedRejection | StoredEvent) -> _Version:
+    return versions[bisect(versions, step.position, key=attrgetter("position")) - 1]
+
+
+def _owner_of(pod: Ref, manifest: msgspec.Raw) -> Ref:
+    """Return the job after which a Pod is named, or else the Pod. The log has no index by owner."""
+    metadata = OwnerMetadata.from_metadata(msgspec.json.decode(manifest)["metadata"])
+    if not metadata.owners:
+        return pod
+    controller = metadata.owners[0]
+    owners = filter(None, (metadata.parent_by_labels(controller), controller))
+    jobs = (Ref(each.kind, pod.namespace, each.name) for each in owners)
+    return next((job for job in jobs if pod.subject.startswith(_prefix_of_pods(job))), pod)
+
+
+def _prefix_of_pods(job: Ref) -> str:
+    return f"{POD.name}/{job.namespace}/" + f"{job.name}-"[:_LONGEST_PREFIX]

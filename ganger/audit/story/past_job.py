@@ -1,0 +1,423 @@
+"""Looks up the past of a story: the causes at its moments, and the rivals of its waits."""
+
+from collections import Counter, deque
+from collections.abc import Hashable, Iterable, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from msgspec import structs
+
+from ganger.audit.reexamination import KnownReasons, RefusalSign, WaitTurns
+from ganger.audit.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
+from ganger.audit.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
+from ganger.audit.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
+from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
+from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
+from ganger.domain.errors import PluginError
+from ganger.domain.findings.changes import Action, Blame
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
+from ganger.domain.findings.finding import Finding, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.stops import JobStops
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.domain.workloads.lives.runs import JobLife
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.history.change_ranges import ChangeRanges
+from ganger.history.excerpt import Excerpt
+from ganger.history.followed_job import FollowedJob
+from ganger.history.group_origins import GroupOrigins
+from ganger.history.history import MAX_PAUSE_US
+from ganger.history.lives import ObjectLife
+from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.history.preemptors import preemptors_in
+from ganger.history.stops import stops_of_job
+from ganger.store.chain import StoredEvent
+from ganger.store.errors import DamagedEvent
+from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.shortage.holders import Occupants
+from ganger.why.checks.shortage.record import with_holders
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
+
+MAX_MOMENTS: Final = 25
+"""Moments of a life at which causes are looked up, and waits of an item whose rivals are."""
+
+_MAX_BLAMED_WAITS: Final = 3
+"""A search for changes is costly, so only the last waits of the newest life get a search."""
+
+_RIVAL_FINDERS: Final = {Stage.QUEUE: rivals_in_kueue, Stage.SCHEDULING: rivals_on_nodes}
+
+
+class PastCases:
+    """Builds Cases at past log positions, by replaying one State forward."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._state: State | None = None
+
+    def case_at(self, ref: Ref, position: int) -> Case | None:
+        """Return the Case of a job, group or Pod; None if it is absent. It is valid until the next call.
+
+        For a PodGroup that does not exist yet, it is the Case of a Pod that waits for the group.
+        """
+        cluster, state = self._cluster, self._state
+        if state is None or state.position > position:
+            state = self._state = cluster.state_at(position)
+        else:
+            state = self._state = cluster.advance_state(state, position)
+        if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
+            return Case(cluster, state, state.at, ref).with_foreign_pods_queued()
+        members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
+        return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
+
+
+class _KnownCause(NamedTuple):
+    """The cause that was found at `position`, and the reasons that it explains."""
+
+    position: int
+    cause: Finding
+    reasons: KnownReasons
+
+
+class PastJob:
+    """Looks up what blocked a job at past log positions."""
+
+    def __init__(self, excerpt: Excerpt) -> None:
+        self.excerpt, cluster = excerpt, excerpt.cluster
+        self._only_moment = (
+            cluster.state.position
+            if cluster.is_observed and is_snapshot_without_history(cluster.state)
+            else None
+        )
+        self.is_snapshot = self._only_moment is not None
+        self.titles, self.first_state = GroupOrigins(cluster), cluster.log.position_before_start()
+        self._cases = PastCases(cluster)
+        self._findings: dict[int, list[Finding]] = {}
+        self._causes: dict[Hashable, _KnownCause] = {}
+        self._turns = self._turns_of(())
+        self._moments: set[int] = set()
+        self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
+        self._followed: dict[ObjectLife, FollowedJob] = {}
+        self._failed_attempts: dict[ObjectLife, Counter[StoryStep]] = {}
+        self._stops: dict[ObjectLife, JobStops] = {}
+        self._stops_by_step: dict[ObjectLife, dict[StoryStep, list[NumberedStop]]] = {}
+
+    @property
+    def can_run(self) -> bool:
+        """Return True for a job, group or Pod."""
+        return self.excerpt.kind is None or self.excerpt.ref.kind in SCHEDULED_KINDS
+
+    def followed(self, life: ObjectLife) -> FollowedJob:
+        if life not in self._followed:
+            self._followed[life] = FollowedJob(self.excerpt, life)
+        return self._followed[life]
+
+    def job_life(self, life: ObjectLife) -> JobLife:
+        followed = self.followed(life)
+        return followed.job.life(followed.pods, self.stops_of(life).stops)
+
+    def stops_of(self, life: ObjectLife) -> JobStops:
+        if life not in self._stops:
+            self._stops[life] = self._read_stops(life)
+        return self._stops[life]
+
+    def _read_stops(self, life: ObjectLife) -> JobStops:
+        excerpt = self.excerpt
+        cluster = excerpt.cluster
+        position = self._only_moment or excerpt.last_position
+        is_newest = excerpt.uid is None and life is excerpt.object_lifetimes[-1]
+        if life.deletion is not None and not is_newest:
+            position = life.deletion.position - 1
+        if not self.can_run or position < self.first_state:
+            return JobStops()
+        with cluster.lock:
+            if cluster.state.position == position:
+                return stops_of_job(cluster, cluster.state, excerpt.ref)
+        return stops_of_job(cluster, cluster.last_readable_state(position), excerpt.ref)
+
+    def stops_of_step(self, step: StoryStep, life: ObjectLife) -> list[NumberedStop]:
+        if life not in self._stops_by_step:
+            after = self.excerpt.position_before_start
+            _, steps = self.runs_and_steps_of(life, after)
+            self._stops_by_step[life] = stops_by_step(self.stops_of(life).stops, steps, after)
+        return self._stops_by_step[life].get(step, [])
+
+    def failed_attempts_in(self, wait: StoryStep, life: ObjectLife) -> int:
+        """Count the rejections of a wait; 0 in a snapshot, which has only the last rejection."""
+        if self.is_snapshot:
+            return 0
+        if life not in self._failed_attempts:
+            excerpt = self.excerpt
+            after = excerpt.position_before_start
+            _, steps = self.runs_and_steps_of(life, after)
+            reader = RejectionReader(excerpt.cluster)
+            rejections = reader.read_containing(life.events, after, excerpt.last_position, newest_first=False)
+            self._failed_attempts[life] = _count_by_wait(rejections, steps)
+        return self._failed_attempts[life][wait]
+
+    def runs_and_steps_of(self, life: ObjectLife, after: int) -> tuple[list[EventRun], list[StoryStep]]:
+        excerpt, events = self.excerpt, [each for each in life.events if each.position > after]
+        if not events:
+            return [], []
+        if events[0].position not in self._steps:
+            self._causes, self._moments, kind = {}, set(), excerpt.ref.kind
+            self._turns = self._turns_of(life.events)
+            runs = self._runs_of(life, events[0].position)
+            if excerpt.kind is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
+                is_cut = (
+                    excerpt.last_position == events[-1].position
+                    and excerpt.last_position < excerpt.cluster.log.head().position
+                )
+                steps = build_steps(runs, self, life.deletion, is_cut=is_cut)
+            else:
+                steps = [StoryStep(None, [run]) for run in runs]
+            self._steps[events[0].position] = runs, steps
+        return self._steps[events[0].position]
+
+    def _turns_of(self, events: Sequence[StoredEvent]) -> WaitTurns:
+        last = max((each.position for each in events), default=0)
+        return WaitTurns(self.excerpt.ref.namespace, events, ChangeRanges(self.excerpt.cluster, last))
+
+    def _runs_of(self, life: ObjectLife, first: int) -> list[EventRun]:
+        excerpt, events, others = self.excerpt, life.events, set[StoredEvent]()
+        pod_changes = pod_changes_by_position(self.followed(life).stages)
+        if (root := root_above(excerpt, events)) is not None:
+            if root.kind == COMPOSITE_POD_GROUP.name:
+                others = set(lasting_changes_of_tree(excerpt, root)).difference(events)
+            events = sorted([*without_attempts_for_others(events, pod_changes), *others])
+        asked = (each for each in events if each.position >= first)
+        return group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, pod_changes, others)
+
+    def case_at(self, position: int) -> Case | None:
+        """Return the job's Case at a log position; None if it is pruned, unreadable or absent.
+
+        The Case is valid until the next call.
+        """
+        position = self._only_moment or position
+        if position >= self.first_state:
+            with left_out_if_unreadable():
+                return self._case_of_job_or_declarer(position)
+        return None
+
+    def _case_of_job_or_declarer(self, position: int) -> Case | None:
+        case = self._cases.case_at(self.excerpt.ref, position)
+        lacks_pods = case is None or not case.job.pods
+        if lacks_pods and (job := self.excerpt.declaring_job_at(position)) is not None:
+            return self._cases.case_at(job, position)
+        return case
+
+    def findings_at(self, position: int) -> list[Finding]:
+        position = self._only_moment or position
+        if position not in self._findings:
+            self._findings[position] = []
+            if (case := self.case_at(position)) is not None:
+                with left_out_if_unreadable():
+                    self._findings[position] = _findings_with_holders(case)
+        return self._findings[position]
+
+    def cause_at(self, position: int) -> Finding | None:
+        self._moments.add(self._only_moment or position)
+        return (
+            first_blocking_finding(self.findings_at(position)) if len(self._moments) <= MAX_MOMENTS else None
+        )
+
+    def cause_of(self, run: EventRun) -> Finding | None:
+        """Return the finding that blocked the job at these events, by the rule of `reexamination.py`."""
+        sign = RefusalSign(run.objects[0][0], run.first.at, run.similarity_key)
+        known = self._causes.get(sign.reasons)
+        if len(self._moments) >= MAX_MOMENTS:
+            return None if known is None else known.cause
+        reasons = KnownReasons() if known is None else known.reasons
+        if known is not None and reasons.explains(sign) and not self._is_outdated(known, run.settled):
+            return known.cause
+        cause = self.cause_at(run.settled)
+        if cause is None:
+            self._causes.pop(sign.reasons, None)
+        else:
+            reasons.add(sign, key_of_cause(cause), needs_change=cause.needs_change)
+            self._causes[sign.reasons] = _KnownCause(run.settled, cause, reasons)
+        return cause
+
+    def _is_outdated(self, known: _KnownCause, position: int) -> bool:
+        """Whether the wait had a turn since. A cause that may pass by itself also ends with other reasons.
+
+        Nodes can come and go all day, so the turns of a lasting cause may use only half of the moments.
+        """
+        if not known.cause.needs_change:
+            return known.position < max(self._moments) or self._turns.has_turn(known.position, position)
+        if known.cause.stage is Stage.STARTUP or len(self._moments) >= MAX_MOMENTS // 2:
+            return False
+        return self._turns.has_turn(known.position, position)
+
+    def return_of_node(self, run: EventRun) -> StoredEvent | None:
+        """Return the change after which the node of the Pod in `run` was no longer lost, or None."""
+        case = self.case_at(run.settled)
+        pod = None if case is None else case.state.pods.get(run.objects[0][0].removeprefix("Pod/"))
+        if pod is None:
+            return None
+        changes = self.excerpt.cluster.log.history(
+            f"Node/{pod.node}", after=run.settled, until=self.excerpt.last_position
+        )
+        updates = (each for each in changes if each.type == ev.NodeUpdated.__name__)
+        for update in list(islice(updates, MAX_MOMENTS)):
+            if all(each.code != Code.STARTUP_NODE_NOT_READY for each in self.findings_at(update.position)):
+                return update
+        return None
+
+    def earliest_unpruned_findings(self, position: int, end: StoredEvent | None) -> list[Finding]:
+        """Return the findings at the first moment from `position` until `end` that is not pruned."""
+        is_retained = end is None or end.position > self.first_state
+        return self.findings_at(max(position, self.first_state) if is_retained else position)
+
+    def middle_position(self, wait: UnrefusedWait) -> int:
+        """Return the log position halfway through a wait, or the last position if it has not ended.
+
+        The start of the wait would mislead: the other Pods of a gang may be created just after it.
+        """
+        if wait.end is None:
+            return self.excerpt.last_position
+        middle = self.excerpt.cluster.log.position_at((wait.since.at + wait.end.at) // 2)
+        return min(max(middle, wait.since.position), wait.end.position - 1)
+
+    def findings_of_step(self, step: StoryStep) -> list[Finding]:
+        """Return the findings at the step's start, or soon after, since status reports can lag."""
+        if (position := self._first_position_with_cause(step)) is not None:
+            return self.findings_at(position)
+        return self.earliest_unpruned_findings(
+            step.runs[0].settled, step.end if step.stage else step.first_event
+        )
+
+    def findings_of_wait(self, wait: StoryStep) -> list[Finding]:
+        """Return the findings of a wait. If it lasts, its cause names the endless jobs in the way."""
+        findings = self.findings_of_step(wait)
+        cause = first_blocking_finding(findings)
+        if wait.end is not None or cause is None or not cause.needs_test_of_waiting:
+            return findings
+        from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
+
+        latest = self.findings_at(self.excerpt.last_position)
+        case = self.case_at(self.excerpt.last_position)
+        if case is None or not latest:
+            return findings
+        endless = None
+        try:
+            with left_out_if_unreadable():
+                endless = endless_jobs_in_the_way(case, latest)
+        except PluginError:
+            return findings  # the blame of this wait reports the plugin
+        if endless is None:
+            return findings
+        explained = cause.with_clauses_after_first([endless.describe(), RESTART_POLICY_ADVICE])
+        return [explained if each is cause else each for each in findings]
+
+    def _first_position_with_cause(self, step: StoryStep) -> int | None:
+        for run in step.runs[:3]:
+            cause = first_blocking_finding(self.findings_at(run.settled))
+            if cause and key_of_cause(cause) == step.key:
+                return run.settled
+        return None
+
+    def blame_of_step(self, step: StoryStep, life: ObjectLife) -> Blame:
+        """Return the changes that stopped the job in a step's wait."""
+        if self.is_snapshot or life is not self.excerpt.object_lifetimes[-1]:
+            return Blame()
+        _, steps = self.runs_and_steps_of(life, self.excerpt.position_before_start)
+        waits = [each for each in steps if each.stage is not None or each.unrefused]
+        if not any(each is step for each in waits[-_MAX_BLAMED_WAITS:]):
+            return Blame()
+        position = self._position_to_blame(step)
+        findings = self.findings_at(position)
+        case = self.case_at(position) if any(each.needs_change for each in findings) else None
+        blame = Blame() if case is None else _search_for_changes(case, findings)
+        has_ended = position < self.excerpt.last_position
+        are_new_pods = {(each.action, each.enlarges_pods) for each in blame.changes} == {(Action.GREW, False)}
+        if has_ended and are_new_pods:
+            return Blame()  # those Pods may have ended after all, and the story names them as rivals
+        return blame
+
+    def _position_to_blame(self, step: StoryStep) -> int:
+        """Return the last position if a wait lasts. Otherwise avoid its end, which follows the repair."""
+        if step.stage is None:
+            return self.middle_position(step.unrefused[-1])
+        if step.end is None:
+            return self.excerpt.last_position
+        return self._first_position_with_cause(step) or step.runs[0].settled
+
+    def may_have_begun_earlier(self, wait: StoryStep) -> bool:
+        """Return True if the wait may have begun before the start of the log or of the excerpt."""
+        first = wait.runs[0].payloads[0]
+        is_continued = isinstance(first, ev.GroupAttempted) and first.number > 1
+        is_first = any(steps[0] is wait for _, steps in self._steps.values() if steps)
+        return wait.first_event.position <= self.first_state or (is_continued and is_first)
+
+    def rivals_during(self, wait: StoryStep, life: ObjectLife) -> Rivals:
+        until = (self.excerpt.last_position, self.excerpt.end_time)
+        until = until if wait.end is None else (wait.end.position - 1, wait.end.at)
+        begin = min(max(wait.runs[0].settled, until[0] - MAX_FOLLOWED_EVENTS, self.first_state), until[0])
+        if wait.stage not in _RIVAL_FINDERS or (case := self.case_at(begin)) is None:
+            return Rivals()
+        is_cut_off = begin > wait.runs[0].settled
+        until = (max(until[0], case.state.position), until[1])
+        since = case.state.at if is_cut_off else wait.first_event.at
+        rivals = Rivals()
+        with left_out_if_unreadable():
+            rivals = _RIVAL_FINDERS[wait.stage](case, since, until)
+        rivals.is_cut_off |= is_cut_off or self.may_have_begun_earlier(wait)
+        earlier_stops = (stop for stop in self.stops_of(life).stops if stop.at <= until[1])
+        rivals.exclude_from_overtakers(preemptors_in(earlier_stops))
+        return rivals
+
+
+def _count_by_wait(rejections: Iterable[LoggedRejection], steps: Sequence[StoryStep]) -> Counter[StoryStep]:
+    """Count each rejection for the first wait that has not ended before it.
+
+    A wait can begin just after its first rejection: with a member's own verdict, or once its cause is clear.
+    The last wait also has the rejections just after its end, since the Pods of a deleted job outlive it.
+    """
+    every = (each for step in steps for each in (step, *step.repeats) if each.stage is not None)
+    waits = deque(sorted(every, key=lambda wait: wait.first_event.position))
+    counts = Counter[StoryStep]()
+    if not waits:
+        return counts
+    wait = waits.popleft()
+    for rejection in rejections:
+        while waits and wait.end is not None and wait.end.position <= rejection.position:
+            wait = waits.popleft()
+        end = rejection.at if wait.end is None else wait.end.at
+        if wait.first_event.at - MAX_PAUSE_US <= rejection.at <= end + MAX_PAUSE_US:
+            counts[wait] += 1
+    return counts
+
+
+def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
+    """Return the blame, without the limits of gaps and prunes, which a story already names."""
+    from ganger.why.blame.search import CUT_SHORT, blame_of
+
+    budget = SearchBudget(None)
+    budget.scale_to_cluster(case.state)
+    try:
+        with budget.catching_errors("changes"):
+            blame = blame_of(case, findings, budget)
+    except DamagedEvent as damage:
+        skip_or_raise(damage)
+        return Blame(limits=(f"the search needs the damaged event at position {damage.position}",))
+    except PluginError:
+        return Blame(limits=("a plugin of the scheduler cannot be used",))
+    if error := budget.failures.get("changes"):
+        return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
+    return blame if CUT_SHORT in blame.limits else structs.replace(blame, limits=())
+
+
+def _findings_with_holders(case: Case) -> list[Finding]:
+    return [with_holders(case, each, Occupants(case)) for each in findings_of(case)]
+
+
+def first_blocking_finding(findings: list[Finding]) -> Finding | None:
+    return next((each for each in findings if each.is_blocking), None)

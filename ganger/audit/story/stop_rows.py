@@ -1,0 +1,61 @@
+"""Finds the row of a story that shows each stop of its job, and words the stop there."""
+
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from ganger.audit.story.event_runs import PAUSE_US, EventRun
+from ganger.audit.story.steps import StoryStep
+from ganger.domain.describing.stop_words import describe_stop, time_run_suffix
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.stops import Stop
+from ganger.domain.kube.times import rfc3339
+
+_MAX_LINES: Final = 4
+
+
+class NumberedStop(NamedTuple):
+    number: int
+    stop: Stop
+
+
+def stops_by_step(
+    stops: Sequence[Stop], steps: Sequence[StoryStep], after: int
+) -> dict[StoryStep, list[NumberedStop]]:
+    """Give each stop after the position `after` to the step that has its first event.
+
+    If no step shows that event, the stop goes to a step that follows at once, or else to the step before.
+    """
+    runs = [(run, step) for step in steps for each in (step, *step.repeats) for run in each.runs]
+    runs.sort(key=lambda each: each[0].first.position)
+    by_step: dict[StoryStep, list[NumberedStop]] = {}
+    for number, stop in enumerate(stops, 1):
+        if not runs or (after and stop.position <= after):
+            continue
+        following = bisect_right(runs, stop.position, key=lambda each: each[0].first.position)
+        run, step = runs[max(following - 1, 0)]
+        if run.last.position < stop.position and following < len(runs):
+            next_run, next_step = runs[following]
+            if next_run.first.at - stop.at <= PAUSE_US:
+                step = next_step
+        by_step.setdefault(step, []).append(NumberedStop(number, stop))
+    return by_step
+
+
+def stop_lines(
+    stops: Sequence[NumberedStop], row: EventRun, row_time: int, audience: Audience
+) -> Iterator[str]:
+    """Yield lines such as `stop 2: it was preempted by Job hot after 40m`.
+
+    A preemptor that the `row` already names is left out. Many stops are only counted.
+    """
+    named = row.change.preemptors if row.change else ()
+    shown = stops if len(stops) <= _MAX_LINES else stops[: _MAX_LINES - 1]
+    for number, stop in shown:
+        when = "" if abs(stop.at - row_time) <= PAUSE_US else f", at {rfc3339(stop.at)}"
+        if stop.preemptor and Ref.parse(stop.preemptor) in named:
+            yield f"that was stop {number}{when}{time_run_suffix(stop)}"
+        else:
+            yield f"stop {number}{when}: it {audience.render(describe_stop(stop))}"
+    if more := len(stops) - len(shown):
+        yield f"{more} more stops until {rfc3339(stops[-1].stop.at)}"

@@ -1,0 +1,129 @@
+"""A history as a story: few items, and for each wait its length, its findings and the jobs in the way."""
+
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from ganger.audit.story.item_texts import build_story_item
+from ganger.audit.story.items import StoryItem, StoryPage
+from ganger.audit.story.past_job import PastJob
+from ganger.audit.story.rivals import Rivals
+from ganger.audit.story.steps import StoryStep
+from ganger.audit.story.summary import summarize_life
+from ganger.domain.describing.stop_words import count_by_cause, describe_causes
+from ganger.domain.findings.phrase import Audience, Ref, always_visible
+from ganger.domain.findings.stops import JobStops
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import count_noun
+from ganger.domain.log.events import ObjectObserved
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
+from ganger.history.excerpt import Excerpt
+from ganger.history.followed_pods import decode_in_order
+from ganger.history.gaps import damage_notes
+from ganger.history.lives import ObjectLife
+from ganger.history.read_object_changes import LifecycleChange
+from ganger.store.skipped_damage import skipping_damage
+from ganger.why.answer.shown_stops import render_stops
+
+_JOB: Final = BatchJobReader.declared
+
+
+@skipping_damage()
+def build_story_page(
+    excerpt: Excerpt,
+    *,
+    after: int = 0,
+    before: int | None = None,
+    limit: int | None = None,
+    types: Collection[str] = (),
+    newest_first: bool = False,
+    sees: Callable[[str], bool] = always_visible,
+    on_rivals: Callable[[Rivals], None] = lambda _: None,
+) -> StoryPage:
+    """Return one page of a job's summarized history, optionally filtered by event type.
+
+    Items are built from the whole excerpt, so paging does not change them. The callback `on_rivals` gets the
+    competing jobs of each wait, including those hidden from the user.
+    """
+    past, audience = PastJob(excerpt), Audience(excerpt.ref.namespace, sees)
+    every: dict[int, tuple[StoryStep, ObjectLife] | StoryItem] = {}
+
+    def page_positions() -> list[int]:
+        positions = (each for each in every if each > after and (before is None or each < before))
+        return sorted(positions, reverse=newest_first)
+
+    for life in excerpt.object_lifetimes[:: -1 if newest_first else 1]:
+        first = life.events[0].position
+        last = life.events[-1].position if life.deletion else excerpt.last_position
+        beyond = [] if limit is None else page_positions()[limit : limit + 1]
+        is_off_page = any(last < each if newest_first else first > each for each in beyond)
+        if last > after and (before is None or first < before) and not is_off_page:
+            steps = past.runs_and_steps_of(life, excerpt.position_before_start)[1]
+            every |= {
+                step.first_event.position: (step, life)
+                for step in steps
+                if not types or step.main_run.first.type in types
+            }
+    every |= {gap.position: gap for gap in _recording_gap_items(past) if not types or gap.type in types}
+    page = (every[position] for position in page_positions()[:limit])
+    items = tuple(
+        each if isinstance(each, StoryItem) else build_story_item(*each, past, audience, on_rivals)
+        for each in page
+    )
+    following = items[-1].position if len(items) < len(page_positions()) else None
+    if not (excerpt.object_lifetimes and past.can_run):
+        return StoryPage(items=items, next=following, notes=damage_notes() or UNSET)
+    stops = past.stops_of(excerpt.object_lifetimes[-1])
+    return StoryPage(
+        summary=_story_summary(past, stops),
+        items=items,
+        next=following,
+        stops=render_stops(stops, audience),
+        notes=damage_notes() or UNSET,
+    )
+
+
+def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
+    """Yield one story item for all earlier recording gaps together, then one for the last gap."""
+    gaps, lives = past.excerpt.recording_gaps(), past.excerpt.object_lifetimes
+    if gaps and lives:
+        runs, steps = past.runs_and_steps_of(lives[-1], past.excerpt.position_before_start)
+        if steps and steps[-1].main_run.lifecycle_change is LifecycleChange.ENDED:
+            gaps = [gap for gap in gaps if gap.position <= runs[-1].first.position]
+    for alike in filter(None, (gaps[:-1], gaps[-1:])):
+        gap, more = alike[0], f" ({count_noun(len(alike) - 1, 'more gap')})" if alike[1:] else ""
+        yield StoryItem(
+            position=gap.position, time=gap.at, type=gap.type, count=len(alike), text=gap.summary + more
+        )
+
+
+def _story_summary(past: PastJob, stops: JobStops) -> str:
+    lives = past.excerpt.object_lifetimes
+    if past.excerpt.ref.kind in REPEATING_KINDS:
+        return _summary_of_newest_job(past.excerpt, lives[-1])
+    followed = past.followed(lives[-1])
+    life = past.job_life(lives[-1])
+    text = summarize_life(life, past.excerpt.end_time, known_since=followed.known_since)
+    if counts := count_by_cause(stops):
+        text += f"; it was {describe_causes(counts, at_least=not stops.is_complete)}"
+    if lives[-1].events[0].position <= past.first_state and (
+        first := next(past.excerpt.cluster.log.search_positions([past.first_state + 1]), None)
+    ):
+        text += f"; of the time before {rfc3339(first.at)}, the log has only some events"
+    return text if len(lives) == 1 else f"{text} (the last of {len(lives)} with this name)"
+
+
+def _summary_of_newest_job(cron_job: Excerpt, life: ObjectLife) -> str:
+    """Return the summary of a CronJob. Each of its Jobs has its own life, and its stops are the newest's."""
+    observed = (event.payload for event in decode_in_order(life.events))
+    keys = [each.key for each in observed if isinstance(each, ObjectObserved) and each.kind == _JOB.name]
+    if not keys:
+        return "has no Job in the log"
+    *_, newest = dict.fromkeys(keys)
+    job = Ref.parse(f"{_JOB.kind.name}/{newest}")
+    past = PastJob(replace(cron_job, ref=job, uid=None))
+    summary = _story_summary(past, past.stops_of(past.excerpt.object_lifetimes[-1]))
+    return f"last created Job {job.name}, which {summary}"

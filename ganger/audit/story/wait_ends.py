@@ -1,0 +1,124 @@
+"""Finds the change that ended a wait: the job had its obstacle just before that change, but not after it.
+
+The checks of `why` decide this on the logged States, so no kind of object needs a rule of its own. Only if
+they see the obstacle until the end, a change is chosen by its object: one that the cause names, or a node
+that the job could use.
+"""
+
+from bisect import bisect_left
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from ganger.audit.story.past_job import PastJob
+from ganger.audit.story.steps import key_of_cause
+from ganger.domain.describing.operations import join_changes
+from ganger.domain.describing.recoveries import is_improvement, is_worsening
+from ganger.domain.errors import PluginError
+from ganger.domain.findings.changes import Action, Change, Operation
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Ref, refs_in
+from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.history.recent_versions import RecentVersions
+from ganger.history.writes import Write, read_writes
+from ganger.store.chain import StoredEvent
+from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
+
+LONGEST_REACTION_US: Final = 300 * SECOND
+"""Another scheduler retries a Pod within this time."""
+
+STALE_REFUSAL_US: Final = 10 * SECOND
+"""So long after a change, a program can still report a refusal that it had decided before."""
+
+
+class EndedWait(NamedTuple):
+    """A wait that had its `cause` at the event `since`. `has_passed`: the job then passed that stage."""
+
+    cause: Finding
+    since: StoredEvent
+    last_refused_at: int
+    end: StoredEvent
+    has_passed: bool
+
+
+def operations_that_ended(
+    wait: EndedWait, past: PastJob, usable_nodes: Collection[str] = ()
+) -> list[Operation]:
+    """Return the operations of the write that ended `wait`; none if something else did, as a job's end."""
+    last = None if past.is_snapshot else past.case_at(wait.end.position - 1)
+    if last is None:
+        return []
+    named = {*wait.cause.objects, *refs_in([wait.cause.summary, *wait.cause.facts])}
+    positions = range(max(wait.since.position, past.first_state) + 1, wait.end.position)
+    since = wait.since.at - LOG_DELAY_US  # a creationTimestamp is older than its event
+    versions = RecentVersions(
+        last.cluster.log, last.state, last.now, lambda: None, since, positions=positions
+    )
+    all_writes = read_writes(versions, last.ref.namespace, named)
+    writes = [each for each in all_writes if each.at >= wait.last_refused_at - STALE_REFUSAL_US]
+    if not writes:
+        return []
+    if not _is_blocked(wait, past, wait.end.position - 1, wait.end.at):
+        changes = _changes_that_unblocked(wait, past, writes)
+    elif wait.has_passed:
+        changes = _last_helpful_changes(
+            wait, writes, named | {Ref("Node", "", each) for each in usable_nodes}
+        )
+    else:
+        return []
+    every = {each.identity: each for write in all_writes for each in write.changes}
+    return [each for each in join_changes(every.values()) if any(one in changes for one in each.changes)]
+
+
+def _changes_that_unblocked(wait: EndedWait, past: PastJob, writes: Sequence[Write]) -> Sequence[Change]:
+    def is_free_before(write: Write) -> bool:
+        return not _is_blocked(wait, past, write.position - 1, write.at)
+
+    count = len(writes)
+    if is_free_before(writes[-1]):  # the last write is the most likely, so it is tried first
+        count = bisect_left(writes, True, hi=count - 1, key=is_free_before)
+    if not count:
+        return ()
+    write = writes[count - 1]
+    return () if _is_blocked(wait, past, write.position, write.at) else write.changes
+
+
+def _is_blocked(wait: EndedWait, past: PastJob, position: int, now: int) -> bool:
+    """Whether the job has its obstacle at a position. With one `now`, a backoff cannot end between two."""
+    case = past.case_at(position)
+    if case is None:
+        return False
+    for finding in _fresh_findings(replace(case, now=now)):
+        lacks_room = wait.has_passed and finding.stage is wait.cause.stage and finding.shortage is not None
+        if finding.is_blocking and (lacks_room or key_of_cause(finding) == key_of_cause(wait.cause)):
+            return True
+    return False
+
+
+def _fresh_findings(case: Case) -> list[Finding]:
+    """Return the findings by a dry run. Those of ganger's own scheduler last until its next attempt."""
+    if case.unit is None or not case.unit.is_scheduled_by_ganger:
+        return findings_of(case)
+    try:
+        return findings_of(case.in_trial_state(case.trial()))
+    except PluginError:  # a log can be read without the plugins that decided
+        return findings_of(case)
+
+
+def _last_helpful_changes(
+    wait: EndedWait, writes: Sequence[Write], concerned: Collection[Ref]
+) -> list[Change]:
+    for write in reversed(writes):
+        if wait.end.at - write.at > LONGEST_REACTION_US:
+            break
+        if helpful := [each for each in write.changes if each.ref in concerned and _can_help(each)]:
+            return helpful
+    return []
+
+
+def _can_help(change: Change) -> bool:
+    if change.kind != "Node":
+        return not any(map(is_worsening, change.fields))
+    return change.action is Action.CREATED or any(map(is_improvement, change.fields))

@@ -1,0 +1,427 @@
+"""The jobs that cannot start at the end of a period, or could not at some time in it, with their blame.
+
+A job is tested soon after each of the times that `reexamination.py` names, as `why --at` would. Jobs share
+these moments where they can, since each needs a copy.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property, partial
+from itertools import pairwise
+from typing import Final, NamedTuple, TypeVar
+
+from ganger.audit.reexamination import TimeToExamine, needs_of_job, times_to_examine
+from ganger.changes.items import JobHarm
+from ganger.changes.past_harm import PastResults
+from ganger.changes.period import Period
+from ganger.changes.victims import HarmSearch, Victim
+from ganger.domain.findings.changes import Action, Blame, Change, Operation
+from ganger.domain.findings.finding import Finding, Outlook, Remedy
+from ganger.domain.findings.headline import main_detail_of
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.kinds import NODE
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.history.lookup.jobs import all_jobs, top_owner_of
+from ganger.history.timeline import DAY
+from ganger.history.times.moments import Moment
+from ganger.report.rows import JobRow
+from ganger.store.skipped_damage import left_out_if_unreadable
+from ganger.why.answer.concluding import shown_findings_and_prospect
+from ganger.why.blame.refusers import refusers_of
+from ganger.why.blame.search import CUT_SHORT, blame_of
+from ganger.why.blame.untested import unrecorded_kinds
+from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
+from ganger.why.case.equal_jobs import representative_case
+from ganger.why.case.kueue.retries import case_at_next_try, deactivation_time, was_rejected_by_check
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
+from ganger.why.question import job_conclusions
+from ganger.why.waiting.many_jobs import ManyJobs, is_counted_by_its_jobs
+from ganger.worker.object_views import record_of
+
+_SHORTEST_WAIT_US: Final = 2 * SECOND
+"""A job needs up to this time for its nodes even if nothing is in its way."""
+_EARLIEST_TEST_US: Final = 5 * SECOND
+"""By this time, controllers have created a job's Pods, and have reacted to a change."""
+_LATEST_TEST_US: Final = 60 * SECOND
+_FEW_JOBS: Final = 10
+"""So many small copies cost about as much as the full copy of a busy cluster."""
+
+
+class _Test(NamedTuple):
+    """A job is to be tested between two times. `changes` are the reason; the start of a wait has none."""
+
+    latest: int
+    earliest: int
+    job: Ref
+    changes: Sequence[Change] = ()
+
+
+class WaitingJob(NamedTuple):
+    """A job that waits its turn, with the State in which its `findings` were made."""
+
+    job: Ref
+    state: State
+    findings: Sequence[Finding]
+
+
+class _Verdict(NamedTuple):
+    """What the checks say of a job that has not started. Only a stuck job has a `cause`."""
+
+    job: Ref
+    lacks_room: bool
+    """Whether it waits for nodes or quota that other jobs will free."""
+    is_undecided: bool
+    cause: Phrase | None = None
+    detail: Phrase = ()
+    needs_repair: bool = False
+
+
+class _Examined(NamedTuple):
+    verdict: _Verdict
+    case: Case
+    findings: Sequence[Finding]
+
+
+class _Verdicts(NamedTuple):
+    """The verdicts of all tests at one moment."""
+
+    verdicts: list[_Verdict]
+
+
+class _Blamed(NamedTuple):
+    """The result of a stuck job's blame. `is_refused` means that a webhook or policy has refused the job."""
+
+    victim: Victim | None
+    is_refused: bool = False
+
+
+_Result = TypeVar("_Result", _Verdicts, _Blamed)
+
+
+class StuckJobs:
+    """Finds the stuck jobs of a period. `at_end` comes first, since it spares `earlier` most searches."""
+
+    def __init__(self, period: Period, operations: Sequence[Operation], search: HarmSearch) -> None:
+        self._period = period
+        self._search = search
+        self._recent = [each for each in operations if period.has_change_of(each)]
+        if older := [each for each in operations if not period.has_change_of(each)]:
+            # A wait needs a test as long as any older operation is in effect.
+            self._recent.append(max(older, key=lambda each: each.taken_back or LATEST))
+        self._taken_back = {
+            change.identity: each.taken_back for each in operations for change in each.changes
+        }
+        self._found: defaultdict[Ref, list[Victim]] = defaultdict(list)
+        self.waiting: list[WaitingJob] = []
+        """The jobs of which `at_end` has found that they only wait."""
+
+    def at_end(self) -> Iterator[Victim]:
+        end = self._period.end
+        many = ManyJobs(end.cluster, end.state, end.now, common=end.common)
+        jobs = [job for job in all_jobs(end.cluster, end.state, None) if self._search.sees(job.subject)]
+        for job in self._search.until_deadline("present jobs", jobs):
+            victim = None
+            with self._search.examining(job):
+                victim = self._victim_at_end(many, job)
+            if victim is not None:
+                yield victim._replace(first_remedy=partial(first_remedy_of, end, job))
+
+    def _victim_at_end(self, many: ManyJobs, job: Ref) -> Victim | None:
+        examined = _examine(many, job)
+        if examined is None:
+            return None
+        verdict = examined.verdict
+        if verdict.lacks_room:
+            self.waiting.append(WaitingJob(job, examined.case.state, examined.findings))
+        if verdict.is_undecided:
+            self._search.undecided.append(job)
+        if not self._is_new(verdict, self._period.end.now):
+            return None
+        return self._add(_blame(examined, JobHarm.CANNOT_START, self._search))
+
+    def earlier(self, rows: Iterable[JobRow], past: PastResults) -> Iterator[Victim]:
+        period = self._period
+        first = max(period.since.now, period.end.cluster.log.head_before_start().at)
+        tests = [
+            test
+            for row in rows
+            for begin, end in _waits_of(row, first, period.end.now)
+            for test in self._tests_during(row, begin, end)
+            if end < period.end.now or not self._is_explained_from(row.ref, test.latest)
+        ]
+        still_waiting = {each.job for each in self.waiting}
+        states = _PastStates(period.end)
+        moments = _without_tests_for_new_nodes(_by_shared_time(tests))
+        for now, due in self._search.until_deadline("moments at which jobs waited", moments):
+            moment = _PastMoment(states, now, due, self._search, past)
+            for verdict in moment.verdicts():
+                if verdict.lacks_room and verdict.job not in still_waiting:
+                    self._search.ended_waits[verdict.job.key] = None
+                if self._is_new(verdict, now) and (victim := self._add(moment.blame(verdict.job))):
+                    yield victim
+
+    def _tests_during(self, row: JobRow, begin: int, end: int) -> Iterator[_Test]:
+        """Yield the tests of a wait. While no operation is in effect, there is nothing to blame."""
+        operations = self._recent
+        own = (at for at in _own_changes_of(row) if begin + _EARLIEST_TEST_US < at < end - _SHORTEST_WAIT_US)
+        for time in times_to_examine(begin, end, own, operations):
+            in_effect = (each.changes[0].at <= time.begin < (each.taken_back or end) for each in operations)
+            if time.changes or any(in_effect):
+                yield _test_in(time, row.ref)
+
+    def _is_explained_from(self, job: Ref, time: int) -> bool:
+        """Whether the operations that block a job at the end were complete at `time`."""
+        ends = [each.changes[-1].at for victim in self._found[job] for each in victim.operations]
+        return bool(ends) and max(ends) <= time
+
+    def _is_new(self, verdict: _Verdict, now: int) -> bool:
+        """Whether a job is stuck, and no earlier search has found the same cause and operations."""
+        known = (each for each in self._found[verdict.job] if each.cause == verdict.cause)
+        return verdict.cause is not None and not any(self._holds_at(each, now) for each in known)
+
+    def _add(self, blamed: _Blamed | None) -> Victim | None:
+        if blamed is None or blamed.victim is None:
+            return None
+        job = blamed.victim.job
+        if blamed.is_refused:
+            self._search.refusing_namespaces.add(job.namespace)
+        self._found[job].append(blamed.victim)
+        return blamed.victim
+
+    def _holds_at(self, victim: Victim, time: int) -> bool:
+        """Whether the victim's operations are in effect at `time`. That none was found holds for a day."""
+        if not victim.operations:
+            return abs(time - victim.at.now) <= DAY
+        firsts = (each.changes[0] for each in victim.operations)
+        return all(each.at <= time < (self._taken_back.get(each.identity) or LATEST) for each in firsts)
+
+
+class _PastStates:
+    """Folds one State forward, so only the last result is valid, and the times must ascend."""
+
+    def __init__(self, end: Case) -> None:
+        self.end = end
+        self._state: State | None = None
+
+    def case_at(self, now: int) -> Case:
+        cluster = self.end.cluster
+        position = min(cluster.log.position_at(now), self.end.state.position)
+        if self._state is None:
+            self._state = cluster.state_at(position)
+        else:
+            self._state = cluster.advance_state(self._state, position)
+        return Case(cluster, self._state, now, NO_JOB)
+
+
+class _PastMoment:
+    """The tests at one time. The State of that time is only read for a result that is not remembered.
+
+    Equal jobs share their findings, so a result belongs to the whole list of tests.
+    """
+
+    def __init__(
+        self, states: _PastStates, now: int, tests: Sequence[_Test], search: HarmSearch, past: PastResults
+    ) -> None:
+        self._states = states
+        self._now = now
+        self._tests = tests
+        self._search = search
+        self._past = past
+        self._question: list[object] = [now]
+        for test in tests:
+            self._question += (test.job, [(change.identity, change.action) for change in test.changes])
+        self._is_final = now < states.end.state.at
+        """False if the log can still get events of this time, or if a check has failed."""
+
+    def verdicts(self) -> list[_Verdict]:
+        known = self._recall(_Verdicts, self._question)
+        if known is None:
+            known = _Verdicts([each.verdict for each in self._examined.values()])
+            self._keep(known, self._question)
+        return known.verdicts
+
+    def blame(self, job: Ref) -> _Blamed | None:
+        """Return None after an error, or after the deadline."""
+        question = job, self._question
+        blamed = self._recall(_Blamed, question)
+        if blamed is None and job in self._examined:
+            with self._search.examining(job):
+                blamed = _blame(self._examined[job], JobHarm.COULD_NOT_START, self._search)
+            if blamed is not None:
+                self._keep(blamed, question)
+        return blamed
+
+    @cached_property
+    def _examined(self) -> dict[Ref, _Examined]:
+        with left_out_if_unreadable():
+            return self._examine_jobs(self._states.case_at(self._now))
+        return {}
+
+    def _examine_jobs(self, then: Case) -> dict[Ref, _Examined]:
+        has_few_jobs = len({test.job for test in self._tests}) <= _FEW_JOBS
+        many = ManyJobs(then.cluster, then.state, then.now, has_few_jobs=has_few_jobs)
+        needed = dict.fromkeys(test.job for test in self._tests if _is_needed(test, many.case_of(test.job)))
+        found = {}
+        finished = 0
+        for job in needed:
+            with self._search.examining(job):
+                if examined := _examine(many, top_owner_of(then.cluster, then.state, job)):
+                    found[examined.verdict.job] = examined
+                finished += 1
+        if finished < len(needed):
+            self._is_final = False
+        return found
+
+    def _recall(self, kind: type[_Result], question: object) -> _Result | None:
+        return self._past.recall(kind, question, self._now) if self._is_final else None
+
+    def _keep(self, result: _Result, question: object) -> None:
+        if self._is_final:
+            self._past.keep(result, question, self._now)
+
+
+def _examine(many: ManyJobs, job: Ref) -> _Examined | None:
+    """Run the checks on a job; return None if it has started, or is no job of its own."""
+    case = many.case_of(job)
+    if is_counted_by_its_jobs(case) or is_obviously_running(case) or _only_went_with_its_nodes(case):
+        return None
+    case, findings = many.run_checks(case)
+    tried = case_at_next_try(case)
+    if tried is not case:
+        findings = findings_of(tried)
+    shown, prospect = shown_findings_and_prospect(tried, findings)
+    if prospect is None:
+        return None
+    lacks_room = prospect.outlook is Outlook.WAITING and any(each.needs_change for each in findings)
+    verdict = _Verdict(job, lacks_room, is_undecided=prospect.outlook is Outlook.UNKNOWN)
+    is_rejected = was_rejected_by_check(case)
+    if is_rejected or prospect.outlook is Outlook.STUCK:
+        verdict = verdict._replace(
+            cause=shown[0].summary,
+            detail=main_detail_of(shown[0]),
+            needs_repair=is_rejected or prospect.needs_repair,
+        )
+    return _Examined(verdict, case, findings)
+
+
+def _blame(stuck: _Examined, harm: JobHarm, search: HarmSearch) -> _Blamed | None:
+    """Search the changes that stop a job; return None if that search was cut short."""
+    verdict, case, findings = stuck
+    assert verdict.cause is not None
+    blame = _blame_once_for_equal_jobs(case, search) if verdict.needs_repair else Blame()
+    if CUT_SHORT in blame.limits:
+        search.note_doubts(verdict.job, [CUT_SHORT])
+        return None
+    if not blame.changes and deactivation_time(case) is not None:
+        return _Blamed(None)
+    at = Moment(case.state.position, case.now)
+    victim = Victim(verdict.job, harm, at, verdict.cause, blame.operations, detail=verdict.detail)
+    if blame.changes and blame.is_tested:
+        return _Blamed(victim)
+    if blame.changes and blame.is_harm:
+        return _Blamed(victim._replace(untested=blame))
+    unexplained = victim._replace(
+        operations=(),
+        untested=blame if blame.changes else None,
+        unrecorded_kinds=unrecorded_kinds(case, findings),
+    )
+    return _Blamed(unexplained, is_refused=bool(refusers_of(case, findings)))
+
+
+def _only_went_with_its_nodes(case: Case) -> bool:
+    """A DaemonSet needs no Pod on a node that is lost."""
+    pods = case.job.pods
+    is_on_nodes = all(
+        is_pod_running(case, pod) or runs_on_lost_node(case, pod) for pod in filter(is_active, pods)
+    )
+    return bool(pods) and is_on_nodes and bool(daemon_pods_among(pods[:1], case.makers))
+
+
+def first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
+    """Return the first remedy that `why` gives for a job."""
+    return next(iter(job_conclusions(Case(end.cluster, end.state, end.now, job), budget).remedies), None)
+
+
+def _blame_once_for_equal_jobs(case: Case, search: HarmSearch) -> Blame:
+    """Equal jobs share a blame of the cluster's changes. Each has its own last run to differ from."""
+
+    def search_blame(listed: Case) -> Blame:
+        alone = replace(listed, shared=None)
+        findings = with_stalled_jobs_in_the_way(alone, findings_of(alone))
+        return blame_of(alone, findings, search.new_budget())
+
+    shared = representative_case(case).cached(search_blame, blame_of)
+    if shared.is_tested and shared.changes and not any(change.ref.namespace for change in shared.changes):
+        return shared
+    return case.cached(search_blame, blame_of)
+
+
+def _waits_of(row: JobRow, first: int, last: int) -> Iterator[tuple[int, int]]:
+    """Yield the times from `first` to `last` in which a job lacked nodes, with overlaps joined."""
+    spans = [(row.created, row.bound or row.lifecycle.ended), *row.waits_after_stops]
+    spans += ((each.begin, each.end) for each in row.waiting)
+    joined: list[tuple[int, int]] = []
+    for begin, end in sorted((max(begin, first), min(end or last, last)) for begin, end in spans):
+        if joined and begin <= joined[-1][1]:
+            joined[-1] = joined[-1][0], max(joined[-1][1], end)
+        else:
+            joined.append((begin, end))
+    return ((begin, end) for begin, end in joined if end - begin > _SHORTEST_WAIT_US)
+
+
+def _own_changes_of(row: JobRow) -> Iterator[int]:
+    """Yield the times at which a row shows other reasons or another shape: admission, and more GPUs."""
+    if row.admitted is not None:
+        yield row.admitted
+    yield from (later.begin for earlier, later in pairwise(row.waiting) if later.gpus > earlier.gpus)
+
+
+def _test_in(time: TimeToExamine, job: Ref) -> _Test:
+    """Return a test in the first half of a time. Its end follows the repair, or the deletion of the job."""
+    half = max(time.end - time.begin, 0) // 2
+    latest = time.begin + min(half, _LATEST_TEST_US)
+    return _Test(latest, time.begin + min(half, _EARLIEST_TEST_US), job, time.changes)
+
+
+def _by_shared_time(tests: Iterable[_Test]) -> list[tuple[int, list[_Test]]]:
+    """Return the fewest times that suit all tests, in order, each with its tests."""
+    by_time = defaultdict(list)
+    now = -1
+    for test in sorted(tests, key=lambda test: test.latest):
+        if test.earliest > now:
+            now = test.latest
+        by_time[now].append(test)
+    return list(by_time.items())
+
+
+def _without_tests_for_new_nodes(moments: Iterable[tuple[int, list[_Test]]]) -> list[tuple[int, list[_Test]]]:
+    """A new node blocks no job. A moment that is left without tests needs no State."""
+    kept = []
+    for now, tests in moments:
+        if due := [test for test in tests if not (test.changes and all(map(_is_new_node, test.changes)))]:
+            kept.append((now, due))
+    return kept
+
+
+def _is_new_node(change: Change) -> bool:
+    return change.kind == NODE.name and change.action is Action.CREATED
+
+
+def _is_needed(test: _Test, case: Case) -> bool:
+    job = test.job
+    if job.kind in SCHEDULED_KINDS and record_of(case.state, job.kind, job.key) is None:
+        return False
+    if not (case.job.parts or case.job.pods or case.job.groups):
+        return False
+    return not test.changes or any(_may_block(change, case) for change in test.changes)
+
+
+def _may_block(change: Change, case: Case) -> bool:
+    return not _is_new_node(change) and case.cached(needs_of_job).is_concerned_by(change)

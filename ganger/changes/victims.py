@@ -1,0 +1,115 @@
+"""The jobs that were hurt, and the limits of the search for them."""
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import NamedTuple, TypeAlias, TypeVar
+
+from ganger.changes.items import JobHarm
+from ganger.changes.past_harm import PastHarm
+from ganger.domain.findings.changes import Blame, Operation
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.wording import first_few
+from ganger.history.times.moments import Moment
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.waiting.failed_checks import CheckGuard
+
+OnProgress: TypeAlias = Callable[[str, int, int], None]
+"""Takes what is being examined, the number that is done, and the total; 0 if it is not known."""
+
+_T = TypeVar("_T")
+
+
+class Victim(NamedTuple):
+    """A job that was hurt, and the `operations` that are to blame, if any."""
+
+    job: Ref
+    harm: JobHarm
+    at: Moment
+    cause: Phrase
+    operations: tuple[Operation, ...]
+    first_remedy: Callable[[SearchBudget], Remedy | None] | None = None
+    detail: Phrase = ()
+    untested: Blame | None = None
+    """The blame, if no trial has tested it. Its changes are only suspects unless they are in `operations`."""
+    unrecorded_kinds: Sequence[str] = ()
+
+    @property
+    def suspects(self) -> Blame:
+        return Blame() if self.untested is None or self.operations else self.untested
+
+
+class HarmSearch:
+    """What the parts of one search share: the reader, the deadline, and the list of what is unexamined."""
+
+    def __init__(
+        self,
+        sees: Callable[[str], bool],
+        is_late: Callable[[], bool],
+        on_progress: OnProgress,
+        past: PastHarm | None = None,
+    ) -> None:
+        self.sees = sees
+        self.is_late = is_late
+        self.on_progress = on_progress
+        self.past = past or PastHarm(max_bytes=0)
+        self.sentences: list[str] = []
+        self.undecided: list[Ref] = []
+        self.refusing_namespaces: set[str] = set()
+        self.admission_doubts: dict[Hashable, str] = {}
+        """By the identity of a change: a sentence about the next runs on which its effect is not known."""
+        self.was_cut_short = False
+        self.unrepeated_preemptions: dict[str, None] = {}
+        self.ended_waits: dict[str, None] = {}
+        self._late_parts: list[str] = []
+        self._jobs_by_reason: defaultdict[str, dict[str, None]] = defaultdict(dict)
+
+    def new_budget(self) -> SearchBudget:
+        return SearchBudget(stop=self.is_late)
+
+    def until_deadline(self, what: str, items: Sequence[_T]) -> Iterator[_T]:
+        """Yield `items` while there is time, and report the progress. `what` names them in the plural."""
+        for done, item in enumerate(items):
+            if self.is_late():
+                self.note_late(f"{len(items) - done} of {len(items)} {what}" if done else f"the {what}")
+                return
+            self.on_progress(what, done, len(items))
+            yield item
+
+    def note_late(self, part: str) -> None:
+        self._late_parts.append(part)
+
+    def note_doubts(self, job: Ref, reasons: Iterable[str]) -> None:
+        for reason in reasons:
+            self._jobs_by_reason[reason][job.key] = None
+
+    @contextmanager
+    def examining(self, job: Ref) -> Iterator[None]:
+        """Let an error in the block cost only the result for `job`."""
+        with CheckGuard(job) as guard:
+            try:
+                yield
+            except BudgetExhausted:
+                self.note_doubts(job, ["the deadline has passed"])
+        if guard.failure is not None:
+            self.note_doubts(job, map(str, guard.failure.summary))
+
+    def unexamined(self) -> Iterator[str]:
+        if self._late_parts:
+            yield f"The deadline has left out {', '.join(self._late_parts)}."
+        for reason, jobs in self._jobs_by_reason.items():
+            yield f"A change that hurt {first_few(list(jobs))} may be missing: {reason}."
+        yield from self.sentences
+
+    def notes(self) -> Iterator[str]:
+        yield from dict.fromkeys(self.admission_doubts.values())
+        if self.unrepeated_preemptions:
+            jobs = first_few(list(self.unrepeated_preemptions))
+            yield f"ganger could not repeat a preemption of {jobs}, so it has tested no change for that."
+        if self.ended_waits:
+            jobs = first_few(list(self.ended_waits))
+            yield f"The earlier waits of {jobs} were not tested. To test a wait, end the period within it."
+        if self.undecided:
+            jobs = first_few([job.key for job in self.undecided])
+            yield f"ganger cannot tell whether {jobs} can start, so it blames no change; ask `ganger why`."

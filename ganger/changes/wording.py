@@ -1,0 +1,277 @@
+"""The sentences of `ganger changes`, which the terminal, the web page and the MCP tool share."""
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from datetime import UTC, datetime, timedelta, tzinfo
+from itertools import product
+from typing import Final, NamedTuple
+
+from ganger.changes.items import (
+    MINOR_HARMS,
+    Changes,
+    HurtJob,
+    JobHarm,
+    ListedOperation,
+    SearchProgress,
+)
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
+from ganger.why.answer.shown_changes import NOT_TESTED_MARK, change_lines
+
+EARLIER_HEADING: Final = "Earlier changes that hurt a job in this period"
+
+_MOST_NAMES: Final = 6
+
+_HARM_SENTENCES: Final = {
+    JobHarm.CANNOT_START: ("{} cannot start", "{} cannot start"),
+    JobHarm.STOPPED: ("{} was stopped", "{} were stopped"),
+    JobHarm.DELETED: ("{} was deleted before it ended", "{} were deleted before they ended"),
+    JobHarm.COULD_NOT_START: ("{} could not start for a time", "{} could not start for a time"),
+    JobHarm.NEXT_RUN: ("the next run of {} cannot start", "the next runs of {} cannot start"),
+    JobHarm.IF_SUBMITTED_AGAIN: ("{} cannot start if submitted again", "{} cannot start if submitted again"),
+    JobHarm.WAITS: ("{} waits because of this change", "{} wait because of this change"),
+}
+"""The sentence for one job, and for several jobs."""
+
+
+class SameHarm(NamedTuple):
+    """Jobs that share a line, since they have the same harm."""
+
+    jobs: Sequence[HurtJob]
+
+    @property
+    def first(self) -> HurtJob:
+        return self.jobs[0]
+
+    @property
+    def subjects(self) -> list[str]:
+        return _distinct_subjects(self.jobs)
+
+    @property
+    def is_minor(self) -> bool:
+        return self.first.harm in MINOR_HARMS
+
+    def describe(self, *, names_all: bool = False) -> str:
+        """Return the harm, and whether its link to the operation is untested."""
+        return self.describe_harm(names_all=names_all) + ("" if self.first.tested else NOT_TESTED_MARK)
+
+    def describe_harm(self, *, names_all: bool = False) -> str:
+        """Return `ml/a, ml/b cannot start`. Of many jobs, it names the first few."""
+        keys = [Ref.parse(each).key for each in self.subjects]
+        sentence = by_count(len(keys), *_HARM_SENTENCES[self.first.harm])
+        return sentence.format(", ".join(keys) if names_all else first_few(keys, _MOST_NAMES))
+
+
+class Suspicion(NamedTuple):
+    """A `heading` about the jobs with these `subjects`, and a line for each change that may be the cause."""
+
+    heading: str
+    subjects: Sequence[str]
+    changes: Sequence[str]
+
+
+def _distinct_subjects(jobs: Iterable[HurtJob]) -> list[str]:
+    return list(dict.fromkeys(each.job for each in jobs))
+
+
+def group_by_harm(operation: ListedOperation) -> list[SameHarm]:
+    """Group the victims of an operation, the worst harm first."""
+    return _by_harm(operation.hurt)
+
+
+def _by_harm(hurt: Sequence[HurtJob]) -> list[SameHarm]:
+    keys = product(JobHarm, (True, False))
+    groups = ([each for each in hurt if (each.harm, each.tested) == key] for key in keys)
+    return [SameHarm(jobs) for jobs in groups if jobs]
+
+
+def group_by_cause(operation: ListedOperation) -> list[SameHarm]:
+    """Like `group_by_harm`, but the jobs of a group also share their cause and their remedy."""
+    groups: dict[object, list[HurtJob]] = {}
+    for same in group_by_harm(operation):
+        for job in same.jobs:
+            groups.setdefault((job.harm, job.tested, job.cause, job.remedy), []).append(job)
+    return [SameHarm(jobs) for jobs in groups.values()]
+
+
+def in_listed_order(operations: Iterable[ListedOperation]) -> list[ListedOperation]:
+    """Move the operations to the end whose victims may never be submitted again, or only wait."""
+    return sorted(
+        operations, key=lambda each: (_has_only(each, MINOR_HARMS), _has_only(each, {JobHarm.WAITS}))
+    )
+
+
+def _has_only(operation: ListedOperation, harms: Container[JobHarm]) -> bool:
+    return bool(operation.hurt) and all(each.harm in harms for each in operation.hurt)
+
+
+def _count_victims(operations: Sequence[ListedOperation]) -> Iterator[str]:
+    """Yield the clauses of a headline; none if no operation has a victim."""
+
+    def count(harms: Container[JobHarm]) -> tuple[int, int]:
+        hurt = [[job for job in each.hurt if job.harm in harms] for each in operations]
+        return sum(map(bool, hurt)), len({job.job for jobs in hurt for job in jobs})
+
+    harmful, hurt = count(set(JobHarm) - MINOR_HARMS)
+    _, ended = count({JobHarm.IF_SUBMITTED_AGAIN})
+    delaying, waiting = count({JobHarm.WAITS})
+    if hurt:
+        yield f"{count_noun(harmful, 'change')} hurt {count_noun(hurt, 'job')}"
+    elif ended:
+        yield f"{count_noun(ended, 'job')} cannot start if submitted again"
+    if waiting:
+        verb = by_count(waiting, "waits", "wait")
+        yield f"{count_noun(waiting, 'job')} {verb} because of {count_noun(delaying, 'change')}"
+
+
+def describe_progress(progress: SearchProgress) -> str:
+    """Return `it has examined 3 of 20 stopped jobs`."""
+    if not progress.total:
+        return f"it is reading the {progress.step}"
+    return f"it has examined {progress.done:,} of {progress.total:,} {progress.step}"
+
+
+class ChangesWording:
+    """Words one answer. Times are in `zone`; None is the zone of this machine."""
+
+    def __init__(self, answer: Changes, zone: tzinfo | None = UTC) -> None:
+        self._answer = answer
+        self._zone = zone
+
+    def period(self) -> str:
+        """Return `1 Jan 18:00 to 2 Jan 07:30 UTC`."""
+        since = self._parse(self._answer.since.time)
+        until = self._parse(self._answer.until.time)
+        return f"{_with_day(since)} to {_with_day(until)} {until:%Z}"
+
+    def headline(self) -> str:
+        """Say how many operations of the period have hurt how many jobs."""
+        operations = self._answer.operations
+        if clauses := list(_count_victims(operations)):
+            result = self._qualified(", and ".join(clauses))
+        else:
+            result = self._result_without_victims()
+        return f"From {self.period()}: {result}."
+
+    def _result_without_victims(self) -> str:
+        untested = self._untested("change")
+        if tested := self._tested_count():
+            result = self._qualified(f"no harm found in {count_noun(tested, 'tested change')}")
+            return f"{result}; {self._untested('other change')}" if untested else result
+        if untested:
+            return untested
+        if self._answer.is_cut_short:
+            return f"no change was tested {self._until_when()}"
+        return self._qualified("no change found")
+
+    def _tested_count(self) -> int:
+        """Count the operations without victims that were tested."""
+        answer = self._answer
+        listed = sum(not each.hurt for each in answer.operations)
+        return listed + answer.other_operations - answer.untested_operations
+
+    def _untested(self, noun: str) -> str:
+        count = self._answer.untested_operations
+        if not count:
+            return ""
+        return f"{count_noun(count, noun)} {by_count(count, 'was', 'were')} {self._why_untested(count)}"
+
+    def _why_untested(self, count: int) -> str:
+        if self._answer.is_cut_short:
+            return f"not tested fully {self._until_when()}"
+        return f"not tested, since ganger cannot judge {by_count(count, 'it', 'them')}"
+
+    def _until_when(self) -> str:
+        return "before the deadline" if self._answer.progress is None else "so far"
+
+    def when(self, operation: ListedOperation) -> str:
+        """Return `21:02-21:20`, or only one time if the operation ended in the same minute."""
+        since = self._parse(operation.since)
+        until = self._parse(operation.until)
+        start = self.time(operation.since)
+        return start if _with_day(since) == _with_day(until) else f"{start}-{until:%H:%M}"
+
+    def time(self, time: str) -> str:
+        """Return `21:02`. The day is added, unless the time is in a period of at most one day."""
+        moment = self._parse(time)
+        oldest = min(moment, self._parse(self._answer.since.time))
+        is_unique = self._parse(self._answer.until.time) - oldest < timedelta(days=1, minutes=1)
+        return f"{moment:%H:%M}" if is_unique else _with_day(moment)
+
+    def what(self, operation: ListedOperation) -> str:
+        mark = "" if operation.tested or operation.hurt else NOT_TESTED_MARK
+        if operation.taken_back is None:
+            return operation.summary + mark
+        return f"{operation.summary} (taken back at {self.time(operation.taken_back)}){mark}"
+
+    def no_harm(self, operation: ListedOperation) -> str:
+        """Say what is known of an operation without victims."""
+        return self._qualified("no harm found") if operation.tested else self._why_untested(1)
+
+    def suspicions(self) -> Iterator[Suspicion]:
+        """Yield the jobs with untested suspects. Jobs with the same harm and suspects share an entry."""
+        groups: dict[tuple[JobHarm, tuple[str, ...]], list[HurtJob]] = {}
+        for job in self._answer.possibly_hurt:
+            lines = tuple(each.describe(self.time) for each in change_lines(job.suspects))
+            groups.setdefault((job.harm, lines), []).append(job)
+        for (_, lines), jobs in groups.items():
+            same = SameHarm(jobs)
+            changes = by_count(len(lines), "this change", "these changes")
+            yield Suspicion(f"{same.describe_harm()}, perhaps because of {changes}:", same.subjects, lines)
+
+    def unexplained(self) -> str:
+        """Name the stuck jobs for which no change is to blame; empty if there are none."""
+        answer = self._answer
+        victims = {job.job for each in answer.operations for job in each.hurt}
+        unexplained = [each for each in answer.unexplained if not each.suspects]
+        sentences = []
+        if others := _by_harm([each for each in unexplained if each.job not in victims]):
+            lead = self._no_change()
+            sentences.append(f"{lead} explains why {', or why '.join(each.describe() for each in others)}.")
+        hurt = _by_harm([each for each in unexplained if each.job in victims])
+        sentences += (
+            f"Now {each.describe()}, and no change was found whose undoing would help." for each in hurt
+        )
+        return " ".join((*sentences, *self._unrecorded_kinds()))
+
+    def _no_change(self) -> str:
+        answer = self._answer
+        if answer.unexamined:
+            return "No examined change"
+        is_partial = answer.untested_operations or any(each.unrecorded_kinds for each in answer.unexplained)
+        return "No tested change" if is_partial else "No change"
+
+    def _unrecorded_kinds(self) -> Iterator[str]:
+        jobs_by_kinds: dict[tuple[str, ...], list[str]] = {}
+        for each in self._answer.unexplained:
+            if each.unrecorded_kinds:
+                jobs_by_kinds.setdefault(each.unrecorded_kinds, []).append(Ref.parse(each.job).key)
+        for kinds, jobs in jobs_by_kinds.items():
+            names = " and ".join(map(plural, kinds))
+            yield f"The record lacks {names}, whose changes may explain {first_few(jobs, _MOST_NAMES)}."
+
+    def others(self) -> str:
+        """Count the operations without victims; empty if there are none, or the headline counts them."""
+        if not any(each.hurt for each in self._answer.operations):
+            return ""
+        sentences = []
+        if count := self._tested_count():
+            tested = f"{count_noun(count, 'other change')} {by_count(count, 'was', 'were')} tested"
+            sentences.append(f"{tested}: {self._qualified('no harm found')}.")
+        if untested := self._untested("other change"):
+            sentences.append(f"{untested}.")
+        return " ".join(sentences)
+
+    def limits(self) -> Iterator[str]:
+        """Yield a sentence for each part that was not examined, and then the notes."""
+        yield from (f"Not examined: {each}" for each in self._answer.unexamined)
+        yield from (f"Note: {each}" for each in self._answer.notes)
+
+    def _qualified(self, result: str) -> str:
+        return f"{result}, but not all was examined" if self._answer.unexamined else result
+
+    def _parse(self, time: str) -> datetime:
+        return datetime.fromisoformat(time).astimezone(self._zone)
+
+
+def _with_day(moment: datetime) -> str:
+    return f"{moment.day} {moment:%b %H:%M}"

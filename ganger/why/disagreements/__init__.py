@@ -1,1 +1,0 @@
-"""Where ganger and the scheduler of an observed cluster differ. Start with `listing.py`."""

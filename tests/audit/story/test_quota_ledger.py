@@ -1,0 +1,147 @@
+"""Holders, freers and overtakers in the record of a live Kueue, judged by the Workloads' own admissions."""
+
+import json
+import re
+from contextlib import closing
+from typing import NamedTuple
+
+import pytest
+
+from ganger.audit.story.past_job import PastCases
+from ganger.audit.story.rivals import rivals_in_kueue
+from ganger.audit.story.story import build_story_page
+from ganger.cli.main import run
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.history.excerpt import Excerpt
+from ganger.store.engine import open_store
+from ganger.testing.manifests import GPU
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.question import why_job
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.paths import DATA
+from support.questions.asking import answer
+
+pytestmark = pytest.mark.slow
+RECORD = DATA / "recordings" / "clusters" / "kueue-day" / "flavors.jsonl.zst"
+WORKLOAD = "Workload.kueue.x-k8s.io"
+
+
+@pytest.fixture(scope="module")
+def record(tmp_path_factory):
+    path = str(tmp_path_factory.mktemp("kueue") / "log.db")
+    assert run(["--store", path, "log", "import", str(RECORD)]) == 0
+    with closing(open_store(path, create=False)) as store:
+        yield Cluster.open(store, "default", clock=VirtualClock(0))
+
+
+class Admission(NamedTuple):
+    """A time in which a job had GPU quota, in positions. `refused` is its first refusal before that, or 0."""
+
+    job: str
+    queue: str
+    flavor: str
+    created: str
+    priority: int
+    refused: int
+    begin: int
+    end: float
+
+
+def admissions_in(record):
+    refusals, ongoing = {}, {}
+    for stored in record.log.read():
+        seen = json.loads(stored.line)["payload"]
+        if seen.get("kind") != WORKLOAD or "key" not in seen:
+            continue
+        key, workload = seen["key"], seen.get("object", {})
+        status = workload.get("status", {})
+        conditions = {each["type"]: each["status"] for each in status.get("conditions", ())}
+        if conditions.get("QuotaReserved") == "False":
+            refusals.setdefault(key, stored.position)
+        assigned = sum(each["count"] for each in status.get("admission", {}).get("podSetAssignments", ()))
+        succeeded = sum(each["count"] for each in status.get("reclaimablePods", ()))
+        if assigned <= succeeded or conditions.get("Finished") == "True":
+            if key in ongoing:
+                yield ongoing.pop(key)._replace(end=stored.position)
+        elif key not in ongoing:
+            ongoing[key] = Admission(
+                job=seen["about"][0],
+                queue=status["admission"]["clusterQueue"],
+                flavor=status["admission"]["podSetAssignments"][0]["flavors"][GPU],
+                created=workload["metadata"]["creationTimestamp"],
+                priority=workload["spec"]["priority"],
+                refused=refusals.pop(key, 0),
+                begin=stored.position,
+                end=float("inf"),
+            )
+    yield from ongoing.values()
+
+
+def test_rivals_of_each_wait_are_the_admissions_in_its_flavor(record):
+    """Each job of the record selects one flavor, and no two cohorts share a flavor."""
+    admissions = sorted(admissions_in(record), key=lambda each: each.refused)
+    cases = PastCases(record)
+    overtaken = 0
+    for own in (each for each in admissions if each.refused):
+        case = cases.case_at(Ref.parse(own.job), own.refused)
+        queued = queued_workload(case)
+        if queued.admission.stops:
+            continue
+        others = [each for each in admissions if each.flavor == own.flavor and each.job != own.job]
+        holders = [each for each in others if each.begin < own.begin and each.end > own.refused]
+        later = {
+            each.job
+            for each in holders
+            if each.queue == own.queue and each.begin > own.refused
+            if each.created > own.created and each.priority <= own.priority
+        }
+        rivals = rivals_in_kueue(case, case.now, (own.begin - 1, record.event(own.begin).at))
+        assert set(rivals.lengths) == {each.job for each in holders}, own
+        assert {job for job, _ in rivals.overtakers} == later, own
+        freers = {each.job for each in rivals.releases}
+        assert {each.job for each in holders if each.end < own.begin} <= freers <= set(rivals.lengths), own
+        overtaken += bool(later)
+    assert overtaken
+
+
+def test_jobs_that_ended_while_it_ran_did_not_overtake_a_preempted_job(record):
+    told = why_job(record, Ref.parse("Job/speech/hold"), position=1300)
+    assert told.findings[0].standing == "waits its turn"
+
+
+@pytest.mark.parametrize(
+    ("is_named", "standing"), [(True, "waits its turn"), (False, "waits, and 1 later job overtook it")]
+)
+def test_in_a_dump_the_preemptor_did_not_overtake(record, is_named, standing):
+    """The preemptor gets the victim's priority, so that only its uid tells it from an overtaker."""
+    state = record.state_at(1300)
+    kinds = (name for name in state.read_objects if name.endswith(".kueue.x-k8s.io") or name == "Job.batch")
+    objects = [json.loads(each.body) for name in kinds for each in state.read_objects[name].values()]
+    objects += record.manifests_at([each.manifest for each in state.node_records.values()]).values()
+    objects += record.manifests_at([each.manifest for each in state.pods.values()]).values()
+    for each in objects:
+        if each["metadata"]["name"].startswith("job-urgent-"):
+            each["spec"]["priority"] = 100
+    if not is_named:
+        objects = json.loads(re.sub(r"UID: [-0-9a-f]+", "UID: UNKNOWN", json.dumps(objects)))
+    assert answer(objects, "Job/speech/hold").findings[0].standing == standing
+
+
+@pytest.mark.parametrize(
+    ("job", "ending"),
+    [
+        ("speech/etl-2lnn9", "Namespace speech went from tier=research to tier=prod"),
+        (
+            "vision/pretrain-bj4pg",
+            "ClusterQueue vision lost the borrowingLimit of 8 nvidia.com/gpu in flavor h100",
+        ),
+        ("vision/urgent-l6l82", "a Job in another namespace freed quota"),
+    ],
+)
+def test_a_tenant_reads_what_ended_its_wait(record, job, ending):
+    ref = Ref.parse(f"Job/{job}")
+    story = build_story_page(Excerpt(record, ref), sees=Audience.for_tenant(ref.namespace).sees)
+    facts = [fact for each in story.items for fact in each.facts]
+    assert f"it was admitted after {ending}" in facts
+    assert set(re.findall(r"\b(nlp|speech|vision)/", " ".join(facts))) <= {ref.namespace}

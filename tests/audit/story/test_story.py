@@ -1,0 +1,410 @@
+"""The story of a gang in a simulated cluster: its waits, its gates, and its counts."""
+
+import re
+from collections import Counter
+from contextlib import closing
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ganger.audit.story.story import build_story_page
+from ganger.cli.text.history import render_story
+from ganger.domain.errors import GangerError
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.ages import format_two_units
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.history.excerpt import Excerpt
+from ganger.replay.exporting.retention import prune
+from ganger.store.engine import open_store
+from ganger.testing.manifests import group_with_pods
+from ganger.why.question import why
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Worker
+from support.objects.build import composite, group, node, pod
+
+GANG = "PodGroup/default/g"
+HIGH = {
+    "apiVersion": "scheduling.k8s.io/v1",
+    "kind": "PriorityClass",
+    "metadata": {"name": "high"},
+    "value": 9,
+}
+
+
+class World:
+    def __init__(self, store):
+        self.clock = VirtualClock(VIRTUAL_START_US)
+        self.cluster = Cluster.open(store, "default", clock=self.clock)
+
+    def apply(self, *manifests, wait=0):
+        self.cluster.apply(list(manifests))
+        self.wait(wait)
+
+    def delete(self, kind, *names, wait=0):
+        self.cluster.delete([(kind, f"default/{name}") for name in names], grace=0)
+        self.wait(wait)
+
+    def wait(self, seconds):
+        Worker(self.cluster).advance(self.clock, self.clock.now() + seconds * SECOND)
+
+    def story(self, subject=GANG):
+        self.apply(node("elsewhere", cpu="0"))  # a story ends with the last event of the log
+        return build_story_page(Excerpt(self.cluster, Ref.parse(subject)))
+
+    def texts(self, subject=GANG):
+        story = self.story(subject)
+        return [story.summary, *(each.text for each in story.items)]
+
+
+@pytest.fixture
+def world(sqlite_store):
+    return World(sqlite_store)
+
+
+def member(name, **spec):
+    return pod(name, cpu="1", group="g", **spec)
+
+
+@pytest.mark.slow
+def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
+    world.apply(node("n", cpu="1"), group("g", 3), wait=30)
+    for name in "abc":
+        world.apply(member(name), wait=60)
+    world.apply(node("m", cpu="2"), wait=200)
+    for name in "abc":
+        world.delete(POD, name, wait=3)
+    assert world.texts() == [
+        "waited 3m30s, and ran for 3m20s",
+        "created: gang, minCount 3; waited 30s: it has no Pods",
+        "3 Pods were created (over 2m); waited 2m: it has too few Pods",
+        (
+            "waited 1m: Unschedulable: it needs 3 nodes with 1 cpu, and there is only 1; 1 failed attempt; "
+            "it started after node m was created"
+        ),
+        "3 Pods were bound to m, n",
+        "3 Pods were deleted (over 6s)",
+    ]
+
+
+def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
+    world.apply(node("n", cpu="2"), pod("old", cpu="1"), wait=10)
+    world.apply(group("g", 2), member("a"), member("b"), wait=100)
+    world.apply(pod("long", cpu="1"), wait=50)
+    world.delete(POD, "old", wait=900)
+    world.apply(pod("last", cpu="1"), wait=50)
+    world.delete(POD, "long", wait=50)
+    world.delete(POD, "last", wait=30)
+    assert world.texts()[3] == (
+        "waited 19m10s: Unschedulable: it needs room for 2 Pods of 1 cpu, and its nodes have room for 1; "
+        "3 failed attempts; 2 later jobs started first; "
+        "Pod long used the needed resources longest (16m40s); it started after Pod last freed room"
+    )
+
+
+@pytest.mark.parametrize("seconds", [0, 300])
+def test_deleted_gang_without_quorum_still_reports_too_few_pods(world, seconds):
+    world.apply(node("n"), group("g", 2), member("a"), wait=seconds)
+    world.delete(POD, "a")
+    world.delete(POD_GROUP, "g", wait=5)
+    (gated,) = (each for each in world.story().items if each.findings)
+    answer = why(world.cluster, POD_GROUP, "default/g")
+    assert gated.findings[0].text == answer.findings[0].text == "it has too few Pods: 1 of 2 members exist"
+
+
+def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
+    world.apply(node("n", cpu="1"), group("g", 2), member("a"), member("b"), wait=100)
+    world.delete(POD, "b", wait=500)
+    assert world.texts()[3:] == [
+        (
+            "waited 1m40s: Unschedulable: it needs 2 nodes with 1 cpu, and there is only 1; "
+            "1 failed attempt; then the cause changed"
+        ),
+        "Pod b deleted; has waited at least 8m20s: it has too few Pods",
+    ]
+
+
+def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
+    world.apply(node("n"), member("a", schedulingGates=[{"name": "example.com/hold"}]), wait=20)
+    world.apply(group("g", 1), wait=60)
+    world.apply(member("a"), wait=5)
+    assert world.texts()[:3] == [
+        "waited 1m20s, and has run for at least 5s",
+        "Pod a created; waited 20s: it has scheduling gates",
+        "created: gang, minCount 1; waited 1m: its Pod has scheduling gates; then the gates were removed",
+    ]
+
+
+def test_story_of_composite_includes_its_child_groups_and_pods(world):
+    world.apply(node("n"), composite("top", 2), *group_with_pods("x", 2, [1, 1], parent="top"), wait=60)
+    world.apply(*group_with_pods("y", 1, [1], parent="top"), *group_with_pods("stranger", 1, [1]), wait=5)
+    assert world.texts("CompositePodGroup/default/top") == [
+        "waited 1m, and has run for at least 5s",
+        "created: gang, minGroupCount 2",
+        "PodGroup x created: gang, minCount 2",
+        "2 Pods were created; waited 1m: it has too few groups",
+        "PodGroup y created: gang, minCount 1",
+        "Pod y-0 created",
+        "3 Pods were bound to n",
+    ]
+    events = Excerpt(world.cluster, Ref.parse("CompositePodGroup/default/top")).history_entries()
+    assert [each.summary for each in events][-1] == "attempt 1: Scheduled, 3 placed"
+
+
+def test_story_of_composite_has_a_wait_for_each_group_that_blocks(world):
+    x, y = (group_with_pods(name, 2, [1, 1], parent="top") for name in "xy")
+    world.apply(node("n", cpu="3"), composite("top", 2), *x[:2], *y[:2], wait=60)
+    world.apply(x[2], wait=120)
+    world.apply(y[2], wait=30)
+    world.delete(POD, "x-1", wait=40)
+    facts = (fact for each in world.story("CompositePodGroup/default/top").items for fact in each.facts)
+    assert [each for each in facts if "waited" in each] == [
+        "waited 1m: PodGroup x has too few Pods",
+        "waited 2m: PodGroup y has too few Pods",
+        (
+            "waited 30s: Unschedulable: it needs room for 4 Pods of 1 cpu, "
+            "and its nodes have room for 3, even without other jobs"
+        ),
+        "has waited at least 40s: PodGroup x has too few Pods",
+    ]
+
+
+def test_the_job_that_had_the_room_longest_goes_by_gpu_hours(world):
+    world.apply(node("n", gpu=9), pod("small", gpu=1), pod("large", gpu=8), wait=1)
+    world.apply(group("g", 1), pod("a", gpu=9, group="g"), wait=3600)
+    world.delete(POD, "large", wait=3600)
+    assert "Pod large used the needed resources longest (1h, 8 GPU-hours)" in world.story().items[-1].facts
+
+
+def test_deleted_composite_still_reports_its_missing_quorum(world):
+    world.apply(node("n"), composite("top", 2), *group_with_pods("x", 1, [1], parent="top"), wait=60)
+    before = why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text
+    for kind, name in ((POD, "x-0"), (POD_GROUP, "x"), (COMPOSITE_POD_GROUP, "top")):
+        world.delete(kind, name)
+    assert "top needs 2 groups with a quorum, and has 1" in before
+    assert why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text == before
+
+
+def test_story_splits_waits_without_attempt_by_cause(world):
+    world.apply(node("n"), group("g", 2), member("a"), wait=600)
+    world.apply(member("b", schedulingGates=[{"name": "example.com/hold"}]), wait=60)
+    world.apply(member("b"), wait=5)
+    assert world.texts()[2] == (
+        "2 Pods were created (over 10m); waited 10m: it has too few Pods; "
+        "waited 1m: 1 of its 2 Pods has scheduling gates; then the gates were removed"
+    )
+
+
+def test_a_pod_is_not_blamed_for_the_gate_of_another_member(world):
+    world.apply(
+        node("n"),
+        group("g", 2),
+        member("a"),
+        member("b", schedulingGates=[{"name": "example.com/hold"}]),
+        wait=60,
+    )
+    assert world.texts("Pod/default/a")[1].endswith(": another Pod of its gang has scheduling gates")
+    assert world.texts("Pod/default/b")[1].endswith(": it has scheduling gates")
+
+
+def test_a_tree_waits_while_it_is_below_its_minimum(world):
+    leaves = [*group_with_pods("a", 1, [1], parent="top"), *group_with_pods("b", 1, [1], parent="top")]
+    world.apply(node("n", cpu="2"), composite("top", 2), *leaves, wait=60)
+    world.delete(POD, "b-0")
+    world.apply(pod("b-1", cpu="2", group="b"), wait=3600)
+    summary = world.story("CompositePodGroup/default/top").summary
+    assert summary.startswith("ran for 1m, and waits again; it has waited at least 1h in all")
+
+
+def test_story_reports_time_below_minimum_and_min_count_change(world):
+    world.apply(node("n"), group("g", 2), member("a"), member("b"), wait=60)
+    world.delete(POD, "b", wait=120)
+    world.apply(group("g", 1), wait=60)
+    summary, *rows = world.texts()
+    assert (
+        summary == "waited 2m, and has run 2 times, for at least 2m in all; "
+        "the wait includes 2m after stops; "
+        "for 2m, only some of its Pods had nodes; "
+        "it was stopped by the deletion of a Pod once"
+    )
+    assert rows[-1] == "went from a minCount of 2 to 1"
+
+
+@pytest.mark.slow
+def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
+    world.apply(node("n", cpu="3"), *(pod(each, cpu="1") for each in ("r1", "r2", "r3")), wait=1)
+    world.apply(group("g", 3), member("a"), member("b"), member("c"), wait=60)
+    world.delete(POD, "r1", wait=60)
+    position = world.cluster.position
+    for name in ("r2", "r3"):
+        world.delete(POD, name, wait=60)
+    prune(world.cluster, position)
+    world.cluster = Cluster.open(world.cluster.log.store, "default", clock=world.clock)
+    summary, *rows = world.texts()
+    (wait,) = (each for each in rows if "attempt" in each)
+    assert wait.startswith(
+        "waited at least 2m: Unschedulable: "
+        "it needs room for 3 Pods of 1 cpu, and its nodes have room for 1; at least "
+    )
+    assert summary.endswith("the log has only some events")
+
+
+MEMBERS, RIVALS = st.sampled_from("abc"), st.sampled_from(["r1", "r2", "r3"])
+ACTIONS = st.one_of(
+    st.lists(MEMBERS, min_size=1, unique=True).map(lambda names: ("apply", *map(member, names))),
+    st.lists(MEMBERS, min_size=1, unique=True).map(lambda names: ("delete", POD, *names)),
+    RIVALS.map(lambda name: ("apply", pod(name, cpu="1"))),
+    RIVALS.map(lambda name: ("apply", pod(name, cpu="1", priorityClassName="high"))),
+    RIVALS.map(lambda name: ("delete", POD, name)),
+    st.integers(1, 3).map(lambda count: ("apply", group("g", count))),
+    st.sampled_from([("delete", POD_GROUP, "g"), ("apply", node("m", cpu="1"))]),
+)
+
+
+@pytest.mark.slow
+@given(st.lists(st.tuples(ACTIONS, st.sampled_from([0, 1, 45])), min_size=8, max_size=25))
+def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, actions):
+    with closing(open_store(str(tmp_path_factory.mktemp("story") / "s.db"), create=True)) as store:
+        world = World(store)
+        world.apply(HIGH, node("n", cpu="2"), pod("r1", cpu="1"), wait=1)
+        world.apply(group("g", 2), member("a"), member("b"), wait=1)
+        for (verb, *arguments), seconds in actions:
+            position = world.cluster.position
+            try:
+                getattr(world, verb)(*arguments, wait=seconds)
+            except GangerError:
+                assert world.cluster.position == position  # such as a Pod that does not exist
+        story, now = world.story(), world.clock.now()
+        log = [world.cluster.event(each + 1) for each in range(world.cluster.position)]
+    own = [each for each in log if GANG in ev.subjects_of_event(each.payload)]
+    _check_pod_counts(story.items, own)
+    _check_waits(story.items, own, log)
+    uids = [
+        msgspec.json.decode(e.payload.object)["metadata"]["uid"]
+        for e in own
+        if isinstance(e.payload, ev.PodGroupAdded)
+    ]
+    assert [each.uid for each in story.items if each.type == "PodGroupAdded"] == uids
+    if len({each.uid for each in story.items}) == 1 and (ran := _time_with_minimum(own, now)):
+        assert re.search(f"for (at least )?{format_two_units(ran)}\\b", story.summary)
+
+
+def _check_pod_counts(items, own):
+    logged = Counter(type(each.payload).__name__ for each in own)
+    for name in ("PodAdded", "PodBound", "PodEvicted", "PodDeleted"):
+        rows = [each for each in items if each.type == name]
+        for row in rows:
+            number = re.match(r"(\d+) Pods", row.text)
+            assert row.count == (int(number[1]) if number else 1), row.text
+            assert "more time" not in row.text
+        missing = logged[name] - sum(each.count for each in rows)
+        assert 0 <= missing <= (logged["PodEvicted"] if name == "PodDeleted" else 0)
+
+
+def _check_waits(items, own, log):
+    failed = [e for e in own if isinstance(e.payload, ev.GroupAttempted) and e.payload.outcome != "scheduled"]
+    rows = [each for each in items if each.type == "GroupAttempted"]
+    assert [_number(r"(\d+) failed attempt", each.text) for each in rows] == [each.count for each in rows]
+    assert sum(each.count for each in rows) == len(failed)
+    pods = (msgspec.json.decode(e.payload.object) for e in log if isinstance(e.payload, ev.PodAdded))
+    urgent = {each["metadata"]["uid"] for each in pods if each["spec"].get("priorityClassName")}
+    for row in rows:  # a higher priority does not overtake
+        ends = (e for e in own if e.position > row.position and isinstance(e.payload, ev.PodBound))
+        if "it started" not in row.text or "used the needed resources" not in row.text:
+            continue
+        begin, end = log[row.position - 1], next(ends)
+        if any(
+            isinstance(e.payload, ev.PodBound | ev.PodDeleted | ev.Deleted)
+            for e in own
+            if e.position < end.position
+        ):
+            continue  # it has waited since a later creation
+        created = {e.payload.key: e.at for e in log[: begin.position] if isinstance(e.payload, ev.PodAdded)}
+        later = set()
+        for event in log[begin.position : end.position - 1]:
+            if isinstance(event.payload, ev.PodAdded):
+                created[event.payload.key] = event.at
+            elif isinstance(event.payload, ev.PodBound) and created[event.payload.pod] > own[0].at:
+                later.add(event.payload.uid)
+        assert _number(r"(\d+) later job", row.text) == len(later - urgent), row.text
+        assert end.at == begin.at or row.text.startswith(f"waited {format_two_units(end.at - begin.at)}:")
+
+
+def _number(pattern, text):
+    return int(found[1]) if (found := re.search(pattern, text)) else 0
+
+
+def _time_with_minimum(own, now):
+    """Sum the time until the gang's deletion in which it had minCount Pods on nodes that were no victims."""
+    running = set()
+    minimum = total = 0
+    for event, until in zip(own, [*(each.at for each in own[1:]), now], strict=True):
+        match event.payload:
+            case ev.PodGroupDeleted():
+                break
+            case ev.PodGroupAdded() | ev.PodGroupUpdated() if event.payload.object:
+                spec = msgspec.json.decode(event.payload.object)["spec"]
+                minimum = spec["schedulingPolicy"]["gang"]["minCount"]
+            case ev.PodBound(pod=key):
+                running.add(key)
+            case ev.PodDeleted(key=key) | ev.PodEvicted(pod=key):
+                running.discard(key)
+        if len(running) >= minimum:
+            total += until - event.at
+    return total
+
+
+def waits_of(world, subject):
+    return [fact for each in world.story(subject).items for fact in each.facts if "waited" in fact]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("subject", ["PodGroup/default/z", "Pod/default/z-0"])
+def test_a_part_of_a_tree_has_a_wait_for_each_other_group_that_blocks(world, subject):
+    x, y, z = (group_with_pods(name, 2, [1, 1], parent="top") for name in "xyz")
+    world.apply(node("n", cpu="3"), composite("top", 3), *x[:2], *y[:2], *z, wait=60)
+    world.apply(x[2], wait=120)
+    world.apply(y[2], wait=30)
+    world.delete(POD, "x-1", wait=40)
+    waits_of_tree = waits_of(world, "CompositePodGroup/default/top")
+    expected = [wait.replace("it needs", "CompositePodGroup top needs") for wait in waits_of_tree]
+    assert waits_of(world, subject) == expected
+    *_, before, last = world.story(subject).items
+    excerpt = Excerpt(world.cluster, Ref.parse(subject))
+    assert build_story_page(excerpt, after=before.position).items == (last,)
+
+
+@pytest.mark.slow
+def test_a_group_neither_starts_nor_waits_by_an_attempt_for_its_sibling(world):
+    small, large = (
+        group_with_pods(name, 1, [cpus], parent="top") for name, cpus in (("small", 2), ("large", 9))
+    )
+    world.apply(node("n", cpu="1"), composite("top", 1), *small, *large, wait=60)
+    world.apply(node("m", cpu="2"), wait=60)
+    assert world.texts("PodGroup/default/small")[-1] == "Pod small-0 bound to m"
+    for subject in ("PodGroup/default/large", "Pod/default/large-0"):
+        assert "it started" not in " ".join(world.texts(subject))
+
+
+def test_a_tree_that_is_created_object_by_object_has_no_rounds(world):
+    world.apply(node("n"), composite("top", 4))
+    for name in "xyz":
+        for each in group_with_pods(name, 1, [1], parent="top"):
+            world.apply(each)
+    world.wait(60)
+    assert world.texts("CompositePodGroup/default/top")[2:] == [
+        "3 PodGroups were created",
+        "3 Pods were created; has waited at least 1m: it has too few groups",
+    ]
+
+
+def test_the_details_of_a_wait_stand_below_that_wait(world):
+    world.apply(node("n"), group("g", 2), member("a"), wait=600)
+    world.apply(member("b", schedulingGates=[{"name": "example.com/hold"}]), wait=60)
+    world.apply(member("b"), wait=5)
+    text = render_story(world.story()).plain
+    assert text.index("too few Pods") < text.index("1 of 2 members exist") < text.index("waited 1m: ")

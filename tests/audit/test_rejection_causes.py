@@ -1,0 +1,209 @@
+"""Where a wait begins and ends, and at which moment it is examined."""
+
+import pytest
+
+import ganger
+from ganger.audit.rejection_causes import examination
+from ganger.audit.rejection_causes.waits import WaitExaminer
+from ganger.audit.rejections import RejectionFilter, find_rejections
+from ganger.audit.story.story import build_story_page
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import KindListed
+from ganger.history.excerpt import Excerpt
+from support.objects.build import group, node, pod
+from support.paths import DATA
+from support.running.advising import Advising, bound, refused
+
+
+def explained(cluster, **options):
+    return find_rejections(cluster, RejectionFilter(), examiner=WaitExaminer(cluster, **options)).items
+
+
+def lacks_cpu(nodes, of_other_pools=0):
+    others = f", {of_other_pools} node(s) had untolerated taint(s)" if of_other_pools else ""
+    return f"0/{nodes + of_other_pools} nodes are available: {nodes} Insufficient cpu{others}."
+
+
+def test_repeats_and_later_readers_need_no_further_question(sqlite_store, monkeypatch):
+    record = Advising(sqlite_store, node("n1"), pod("big", cpu="9"))
+    for others in (1, 2, 3):
+        record.see(refused(pod("big", cpu="9"), lacks_cpu(1, others)))
+    asked = []
+    findings_of = examination.findings_of
+    monkeypatch.setattr(examination, "findings_of", lambda case: asked.append(case) or findings_of(case))
+    cache = examination.ExaminationCache()
+
+    items = explained(record.cluster, cache=cache)
+
+    assert [each.cause.position for each in items] == [items[0].position] * 3
+    assert explained(record.cluster, cache=cache) == items
+    assert len(asked) == 1
+
+
+def test_loss_of_a_node_begins_a_new_wait_although_the_words_stay(sqlite_store):
+    large = node("large", cpu="16")
+    rival = bound(pod("rival", cpu="16", restartPolicy="Never"), "large") | {"status": {"phase": "Running"}}
+    record = Advising(sqlite_store, node("small", cpu="4"), large, rival, pod("big", cpu="9"))
+    record.see(refused(pod("big", cpu="9"), lacks_cpu(2)))
+    record.write([{"type": "DELETED", "object": each} for each in (rival, large)])
+    record.see(refused(pod("big", cpu="9"), lacks_cpu(1)), after_us=60 * SECOND)
+
+    causes = [each.cause for each in explained(record.cluster)]
+
+    assert [each.outlook for each in causes] == ["waiting", "stuck"]
+    story = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/big")))
+    waits = [each.position for each in story.items if each.type == "VerdictObserved"]
+    assert waits == [each.position for each in causes]
+
+
+def test_rejection_in_a_first_list_is_examined_after_all_lists(sqlite_store):
+    record = Advising(sqlite_store, node("n1", cpu="4"), refused(pod("a", cpu="4")))
+    record.see(bound(pod("z", cpu="4"), "n1"), after_us=20 * SECOND)
+    record.writer.write((), {}, [KindListed(kind="Event", namespace="")])
+    end_of_lists = record.cluster.position
+    record.see(node("n2", cpu="4"))
+
+    (item,) = explained(record.cluster)
+
+    assert (item.cause.position, item.cause.code) == (end_of_lists, "scheduling.resources")
+
+
+def owned_by(name, manifest):
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": name, "controller": True}
+    manifest["metadata"] |= {"ownerReferences": [owner], "uid": f"{name}-{manifest['metadata']['name']}"}
+    return manifest
+
+
+@pytest.fixture
+def examined(monkeypatch):
+    """The positions at which `why` was asked, in order."""
+    positions = []
+    examine = examination._examine
+    monkeypatch.setattr(
+        examination, "_examine", lambda *asked: positions.append(asked[-1]) or examine(*asked)
+    )
+    return positions
+
+
+def reject_worker(record, number, cpu="9"):
+    worker = owned_by("sweep", pod(f"sweep-{number}", cpu=cpu, nodeSelector={"pool": "a"}))
+    record.see(worker)
+    record.see(refused(worker))
+    return worker
+
+
+@pytest.mark.parametrize(
+    ("change", "cpu", "expected"),
+    [
+        pytest.param(node("n2", labels={"pool": "b"}), "9", 1, id="another pool"),
+        pytest.param(node("n1", labels={"pool": "a", "checked": "yes"}), "9", 1, id="an unnamed label"),
+        pytest.param(node("n2", labels={"pool": "a"}), "9", 2, id="its pool"),
+        pytest.param(node("n1", labels={"pool": "b"}), "9", 2, id="its label"),
+        pytest.param(node("n2", labels={"pool": "b"}), "10", 2, id="another shape"),
+    ],
+)
+def test_equal_pods_are_examined_again_only_after_a_turn(sqlite_store, examined, change, cpu, expected):
+    record = Advising(sqlite_store, node("n1", labels={"pool": "a"}))
+    for number in (0, 1):
+        reject_worker(record, number)
+    record.see(change)
+    for number in (2, 3):
+        reject_worker(record, number, cpu)
+
+    assert all(each.cause for each in explained(record.cluster))
+    assert len(examined) == expected
+
+
+def test_newest_rejection_of_a_long_wait_is_examined_first(sqlite_store, examined):
+    record = Advising(sqlite_store)
+    for number in range(3):
+        record.see(node(f"n{number}", labels={"pool": "a"}))
+        reject_worker(record, number)
+
+    items = explained(record.cluster, deadline=3600, unwanted=lambda: bool(examined))
+
+    assert [bool(each.cause) for each in items] == [False, False, True]
+
+
+def test_story_finds_a_cause_that_only_an_operation_shows(sqlite_store):
+    rival = bound(pod("rival", cpu="8", restartPolicy="Never"), "n1") | {"status": {"phase": "Running"}}
+    record = Advising(sqlite_store, node("n1", cpu="16"), rival, pod("big", cpu="9"))
+    record.see(refused(pod("big", cpu="9"), lacks_cpu(1, 1)))
+    record.see(node("n1", cpu="8"))
+    record.see(refused(pod("big", cpu="9"), lacks_cpu(1, 2)), after_us=60 * SECOND)
+
+    story = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/big")))
+
+    assert [each.type for each in story.items].count("VerdictObserved") == 2
+
+
+def test_story_does_not_return_to_a_cause_that_has_passed(sqlite_store):
+    waiting = pod("big", cpu="9")
+    record = Advising(sqlite_store, node("n1", cpu="16"), waiting)
+    for others in (1, 2):
+        record.see(refused(waiting, lacks_cpu(1, others)), after_us=10 * SECOND)
+    record.see(bound(pod("rival", cpu="8", restartPolicy="Never"), "n1") | {"status": {"phase": "Running"}})
+    for others in (0, 1):
+        record.see(refused(waiting, lacks_cpu(1, others)), after_us=10 * SECOND)
+
+    story = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/big")))
+
+    assert [each.count for each in story.items if each.type == "VerdictObserved"] == [2, 2]
+
+
+def test_reused_name_counts_for_each_of_its_jobs(sqlite_store):
+    record = Advising(sqlite_store, node("n1"))
+    for day in ("monday", "tuesday"):
+        worker = owned_by(day, refused(pod("worker", cpu="9")))
+        record.see(worker)
+        record.write([{"type": "DELETED", "object": worker}])
+
+    counts = find_rejections(
+        record.cluster, RejectionFilter(), by="job", examiner=WaitExaminer(record.cluster)
+    )
+
+    assert [each.name for each in counts.items] == ["Job/default/monday", "Job/default/tuesday"]
+
+
+def test_pod_without_a_group_has_the_cause_of_its_job():
+    with ganger.open(DATA / "recordings/clusters/foreign/jobset/no-room-for-one.jsonl") as cluster:
+        (item,) = cluster.rejections(explain=True).items
+    assert item.cause_text.startswith("JobSet train: its role workers needs room for 3 Pods")
+
+
+def test_detail_names_the_node_that_cannot_be_used(sqlite_store):
+    members = [pod(name, cpu="8", group="g") for name in "ab"]
+    record = Advising(sqlite_store, node("n1"), node("n2", unschedulable=True), group("g", 2), *members)
+    record.see(*map(refused, members))
+    assert explained(record.cluster)[0].cause.detail == "n2 is cordoned"
+
+
+def test_failed_check_is_named_and_spares_the_list(sqlite_store, monkeypatch):
+    record = Advising(sqlite_store, node("n1"), refused(pod("big", cpu="9")))
+    monkeypatch.setattr("ganger.why.counterfactuals.search_budget.SURVIVED_ERRORS", (Exception,))
+    monkeypatch.setattr(examination, "findings_of", lambda _: 1 / 0)
+
+    (item,) = explained(record.cluster)
+
+    assert item.cause.summary == "ganger's check failed with ZeroDivisionError"
+    assert item.cause.outlook == "unknown"
+
+
+VOLCANO = "1/3 tasks in gang unschedulable: pod group is not ready, 3 Pending, 3 minAvailable; Pending: "
+
+
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [
+        ("minCount (3) cannot be satisfied: 2 scheduled, 0 remaining", (2, None, 3)),
+        ("Resources were found for 2 pods while 3 are required for gang scheduling.", (2, None, 3)),
+        (f"{VOLCANO}1 Unschedulable, 2 Schedulable. Origin reason is", (2, 3, 3)),
+        (f"{VOLCANO}3 Unschedulable", (0, 3, 3)),
+        (lacks_cpu(1), (None, None, None)),
+    ],
+)
+def test_fit_is_what_the_scheduler_says(sqlite_store, message, expected):
+    record = Advising(sqlite_store, node("n1"), group("g", 3), refused(pod("a", group="g"), message))
+    (item,) = find_rejections(record.cluster, RejectionFilter()).items
+    assert (item.fitted, item.members, item.minimum) == expected

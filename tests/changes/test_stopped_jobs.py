@@ -1,0 +1,219 @@
+"""Which operation a stop belongs to. An innocent node is tainted just before each stop."""
+
+from random import Random
+
+import pytest
+
+from ganger.changes.listing import list_changes
+from ganger.domain.kube.kinds import DEVICE_TAINT_RULE
+from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.reporters.disruptions import NODE_SHUTDOWN_MESSAGE
+from ganger.history.times.moments import Moment
+from ganger.replay.exporting.retention import prune
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.questions.creating import spec_of
+from support.stopped_jobs.cluster import PlayedCluster
+from support.stopped_jobs.disruptions import evict_for_taint, mark_as_victim
+from support.stopped_jobs.jobs import BatchJob, Deployment, QueuedJob, StatefulSet, create_queue
+from support.week.cluster import daemon_set_of
+
+HOUR = 3600
+
+
+@pytest.fixture
+def played(sqlite_store):
+    return PlayedCluster(sqlite_store, Random(1), node_count=6)
+
+
+@pytest.fixture
+def stopping_operations(sqlite_store, played):
+    def summaries(since=None, pruned_to=0):
+        played.wait(60)
+        played.add_node()  # a record ends at its last change
+        played.wait(0)
+        cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
+        if pruned_to:
+            prune(cluster, pruned_to)
+        begin = since and Moment(cluster.log.position_at(since * SECOND), since * SECOND)
+        operations = list_changes(cluster, begin).operations
+        return [each.summary for each in operations if any(job.harm == "stopped" for job in each.hurt)]
+
+    return summaries
+
+
+def running(played, kind=BatchJob):
+    job = kind(played, "train")
+    played.wait(HOUR)
+    used = {each["spec"]["nodeName"] for each in job.pods.values()}
+    idle = next(each for name, each in played.nodes.items() if name not in used)
+    played.update(idle, spec={"taints": [{"key": "innocent", "effect": "NoExecute"}]})
+    played.wait(1)
+    return job
+
+
+@pytest.mark.parametrize("cause", ["drained", "scaledDown", "nodeLost"])
+def test_stop_belongs_to_the_operation_on_its_node(played, stopping_operations, cause):
+    job = running(played)
+    job.lose_member(cause)
+
+    (summary,) = stopping_operations()
+    (node,) = job.diary[0].first_pods.values()
+    assert node in summary
+
+
+@pytest.mark.parametrize("cause", ["preemptedByScheduler", "evicted", "evictedByKubelet", "containerFailed"])
+def test_stop_without_a_change_behind_it_blames_nothing(played, stopping_operations, cause):
+    running(played).lose_member(cause)
+
+    assert stopping_operations() == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "cause", "wait", "is_hurt"),
+    [
+        (Deployment, "drained", 60, False),
+        (StatefulSet, "scaledDown", 60, False),
+        (Deployment, "drained", HOUR, True),
+        (StatefulSet, "drained", HOUR, True),
+        (Deployment, "nodeLost", 60, True),
+        (BatchJob, "drained", 60, True),
+    ],
+)
+def test_service_that_a_drain_only_moves_is_not_hurt(played, stopping_operations, kind, cause, wait, is_hurt):
+    class WithoutGpus(kind):
+        def create_objects(self):
+            self.size = 3
+            self.template = {"spec": spec_of({"cpu": "1"}, restartPolicy=self.restart_policy)}
+            return super().create_objects()
+
+        def draw_wait(self):
+            return wait
+
+    running(played, WithoutGpus).lose_member(cause)
+
+    assert bool(stopping_operations()) == is_hurt
+
+
+def test_eviction_belongs_to_its_taint_although_that_was_lifted(played, stopping_operations):
+    victim = running(played).pods[0]
+    played.update(played.node_of(victim), spec={"taints": [{"key": "repair", "effect": "NoExecute"}]})
+    evict_for_taint(played, victim)
+    played.wait(600)
+    played.update(played.node_of(victim), spec={"taints": []})
+
+    (summary,) = stopping_operations()
+    assert "repair:NoExecute" in summary
+
+
+@pytest.mark.slow
+def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(
+    sqlite_store, played, stopping_operations
+):
+    victim = running(played).pods[0]
+    cut = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND)).position
+    played.update(played.node_of(victim), spec={"taints": [{"key": "repair", "effect": "NoExecute"}]})
+    by_name = victim | {"metadata": victim["metadata"] | {"uid": ""}}  # as Kubernetes 1.34 refers to it
+    played.emit(by_name, "taint-eviction-controller", "TaintManagerEviction", "Marking for deletion Pod")
+    played.wait(1)
+    played.set_condition(victim, "DisruptionTarget", True, "DeletionByTaintManager", "")
+    played.delete_pod(victim)
+
+    (summary,) = stopping_operations(pruned_to=cut)
+    assert "repair:NoExecute" in summary
+
+
+@pytest.mark.slow
+def test_eviction_for_a_device_belongs_to_the_rule_that_tainted_it(played, stopping_operations):
+    victim = running(played).pods[0]
+    spec = {"deviceSelector": {}, "taint": {"key": "repair", "effect": "NoExecute"}}
+    played.create("DeviceTaintRule", "repair", api=DEVICE_TAINT_RULE.api_version, namespace="", spec=spec)
+    played.set_condition(victim, "DisruptionTarget", True, "DeletionByDeviceTaintManager")
+    played.delete_pod(victim)
+
+    assert stopping_operations() == ["DeviceTaintRule repair was created"]
+
+
+def test_shutdown_belongs_to_the_failure_of_the_node(played, stopping_operations):
+    victim = running(played).pods[0]
+    played.set_condition(played.node_of(victim), "Ready", False)
+    played.stage_condition(victim, "DisruptionTarget", True, "TerminationByKubelet", NODE_SHUTDOWN_MESSAGE)
+    played.end_pod(victim, 143, "Error")
+
+    assert stopping_operations() == [f"node {victim['spec']['nodeName']} became NotReady"]
+
+
+def test_eviction_by_a_kubelet_belongs_to_the_pressure(played, stopping_operations):
+    job = running(played)
+    for pod in job.pods.values():
+        played.set_condition(played.node_of(pod), "DiskPressure", True)
+    job.lose_member("evictedByKubelet")
+
+    (summary,) = stopping_operations()
+    assert "DiskPressure" in summary
+
+
+@pytest.mark.slow
+def test_eviction_by_kueue_belongs_to_the_stop_of_the_jobs_own_queue(played, stopping_operations):
+    create_queue(played)
+    (queue,) = (each for each in played.dump()["items"] if each["kind"] == "ClusterQueue")
+    job = running(played, QueuedJob)
+    played.update(queue, spec={"stopPolicy": "HoldAndDrain"})
+    job.stop_queue()
+
+    (summary,) = stopping_operations()
+    assert "ClusterQueue all" in summary
+
+
+@pytest.mark.slow
+def test_stop_of_a_run_is_found_after_another_run_took_its_name(played, stopping_operations):
+    job = running(played)
+    job.lose_member("drained")
+    job.delete()
+    played.wait(600)
+    BatchJob(played, "train")
+
+    assert len(stopping_operations()) == 1
+
+
+@pytest.mark.slow
+def test_only_the_time_of_the_stop_decides_whether_it_is_in_the_period(played, stopping_operations):
+    job = running(played)
+    for pod in job.pods.values():
+        played.update(played.node_of(pod), spec={"unschedulable": True})
+    played.wait(3 * HOUR)
+    job.lose_member("evicted")
+
+    assert len(stopping_operations(since=played.now - HOUR)) == 1
+    assert stopping_operations(since=played.now - 30) == []
+
+
+@pytest.mark.slow
+def test_slow_rollout_has_stopped_a_job_although_its_pods_were_replaced_since(played, stopping_operations):
+    job = running(played)
+    victim = job.pods[0]
+    node = victim["spec"]["nodeName"]
+    other = next(name for name in played.nodes if name != node)
+    daemons = {}
+
+    def replace_daemon(name, cpu, preempted=None):
+        if name in daemons:
+            played.delete_pod(daemons[name])
+        owner = daemon_set_of("agent", cpu)
+        fields = {"spec": owner["spec"]["template"]["spec"], "status": {"phase": "Pending"}}
+        daemons[name] = played.create("Pod", f"agent-{played.random_suffix()}", owner=owner, **fields)
+        if preempted:
+            mark_as_victim(played, preempted, daemons[name])
+            played.delete_pod(preempted)
+        played.bind_pod(daemons[name], name)
+        played.run_pod(daemons[name])
+        played.wait(HOUR)
+
+    replace_daemon(other, "1")
+    replace_daemon(node, "1")
+    replace_daemon(other, "6")
+    replace_daemon(node, "6", preempted=victim)
+    replace_daemon(node, "6")
+
+    (summary,) = stopping_operations()
+    assert "from 1 to 6" in summary
