@@ -20,7 +20,7 @@ from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, reserve_requests
 from ganger.domain.scheduling.reprieve import remove_victims_from_usage
 from ganger.domain.scheduling.victims import units_below_priority
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 _MAX_PODS_PER_NODE: Final = 2**31
@@ -44,7 +44,7 @@ class CapacityBound:
         self._usages: dict[tuple[str, int], NodeUsage] = {}
         self._counts: dict[tuple[PodShape, str, int], Numbers] = {}
 
-    def may_fit(self, demand: Demand, avoided: Collection[str] = ()) -> bool:
+    def may_fit(self, demand: MinimumDemand, avoided: Collection[str] = ()) -> bool:
         """Return False if the Pods certainly do not fit outside the `avoided` nodes, True if they might."""
         if not len(self._state.nodes):
             return False
@@ -60,10 +60,10 @@ class CapacityBound:
         by_domain = (np.minimum(domains.sum_by_domain(by_node), count) for by_node, count in places)
         return bool(np.max(sum(by_domain)) >= demand.needed)
 
-    def max_pods(self, shape: PodShape, demand: Demand) -> int:
+    def max_pods(self, shape: PodShape, demand: MinimumDemand) -> int:
         return int(self.max_pods_by_node(shape, demand).sum())
 
-    def max_pods_by_node(self, shape: PodShape, demand: Demand) -> Numbers:
+    def max_pods_by_node(self, shape: PodShape, demand: MinimumDemand) -> Numbers:
         key = shape, demand.scheduler, demand.priority
         counts = self._counts.get(key)
         if counts is None:
@@ -79,7 +79,7 @@ class CapacityBound:
             counts = self._counts[key] = capacity * node_eligibility(usage, shape).allowed
         return counts
 
-    def _usage_after_preemption(self, demand: Demand) -> NodeUsage:
+    def _usage_after_preemption(self, demand: MinimumDemand) -> NodeUsage:
         state, priority = self._state, demand.priority
         usage = self._usages.get((demand.scheduler, priority))
         if usage is None:

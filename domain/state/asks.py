@@ -8,7 +8,7 @@ import msgspec
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Entity, RefusedRequest
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 
@@ -21,7 +21,7 @@ def refused_request_of(state: State, entity: Entity, *, is_refused: bool = True)
     )
 
 
-def demand_of(state: State, entity: Entity) -> Demand | None:
+def demand_of(state: State, entity: Entity) -> MinimumDemand | None:
     """Return the minimum that a waiting job needs to bind any Pod; None if gated or without Pods to try."""
     pods = [pod for pod in state.pending_pods_of(entity) if pod.deletion is None]
     if entity.gate is not None or not pods:
@@ -33,7 +33,7 @@ def demand_of(state: State, entity: Entity) -> Demand | None:
         key = None if state.has_bound_pods(tree.group) else tree.group.topology_key
     counts = Counter(pod.spec.shape for pod in pods)
     unscored = tuple((_without_score_fields(shape), count) for shape, count in counts.items())
-    return Demand(
+    return MinimumDemand(
         unscored, needed, entity.priority, pods[0].spec.scheduler, key, entity.admitted_us is not None
     )
 

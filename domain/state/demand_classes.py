@@ -21,11 +21,11 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_int64_or_text
-from ganger.domain.state.refused_entities import NAMESPACE, Demand, EntityQueue, SortKey
+from ganger.domain.state.refused_entities import NAMESPACE, EntityQueue, MinimumDemand, SortKey
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
-Head: TypeAlias = tuple[SortKey, str, Demand]
+Head: TypeAlias = tuple[SortKey, str, MinimumDemand]
 """The first entry of a bucket, and the demand of that bucket."""
 
 
@@ -43,9 +43,9 @@ class QueuePartition(NamedTuple):
 class DemandClass:
     """Waiting jobs with similar resource demands, in one non-empty queue for each exact demand."""
 
-    def __init__(self, rounded: Demand) -> None:
+    def __init__(self, rounded: MinimumDemand) -> None:
         self.rounded = rounded
-        self.lines: dict[Demand, dict[QueuePartition, EntityQueue]] = {}
+        self.lines: dict[MinimumDemand, dict[QueuePartition, EntityQueue]] = {}
         self.heads: dict[QueuePartition, list[Head]] = {}
 
     def copy(self) -> "DemandClass":
@@ -56,7 +56,7 @@ class DemandClass:
         return other
 
     @property
-    def lower_bound_demand(self) -> Demand:
+    def lower_bound_demand(self) -> MinimumDemand:
         return next(iter(self.lines)) if len(self.lines) == 1 else self.rounded
 
     def entity_names(self) -> Iterator[str]:
@@ -65,7 +65,7 @@ class DemandClass:
     def entities_in_order(
         self,
         part: QueuePartition,
-        takes: Callable[[Demand], bool],
+        takes: Callable[[MinimumDemand], bool],
         as_long_as: Callable[[str], bool] | None = None,
     ) -> Iterator[tuple[SortKey, str]]:
         """Yield the entities of one partition in queue order, lazily filtered by their demand.
@@ -92,7 +92,7 @@ class DemandClass:
             if index + 1 < len(bucket):
                 heappush(begun, (bucket[index + 1], index + 1, bucket))
 
-    def add(self, name: str, order: SortKey, demand: Demand) -> None:
+    def add(self, name: str, order: SortKey, demand: MinimumDemand) -> None:
         part = _partition_of(order)
         bucket = self.lines.setdefault(demand, {}).setdefault(part, [])
         bucket.insert(index := bisect_left(bucket, (order, name)), (order, name))
@@ -102,7 +102,7 @@ class DemandClass:
                 del heads[bisect_left(heads, bucket[1])]
             insort(heads, (order, name, demand))
 
-    def remove(self, name: str, order: SortKey, demand: Demand) -> None:
+    def remove(self, name: str, order: SortKey, demand: MinimumDemand) -> None:
         part, lines = _partition_of(order), self.lines[demand]
         bucket, heads = lines[part], self.heads[part]
         del bucket[index := bisect_left(bucket, (order, name))]
@@ -122,8 +122,8 @@ class DemandClasses:
     """An index of the waiting entities by their rounded demand. No class in it is empty."""
 
     def __init__(self) -> None:
-        self.by_rounded: dict[Demand, DemandClass] = {}
-        self._filed_under: dict[str, tuple[Demand, SortKey, Demand]] = {}
+        self.by_rounded: dict[MinimumDemand, DemandClass] = {}
+        self._filed_under: dict[str, tuple[MinimumDemand, SortKey, MinimumDemand]] = {}
 
     def copy(self) -> "DemandClasses":
         other = DemandClasses()
@@ -134,7 +134,7 @@ class DemandClasses:
     def class_of(self, name: str) -> DemandClass | None:
         return self.by_rounded[self._filed_under[name][0]] if name in self._filed_under else None
 
-    def add(self, name: str, order: SortKey, demand: Demand) -> None:
+    def add(self, name: str, order: SortKey, demand: MinimumDemand) -> None:
         rounded = demand._replace(
             counts=tuple((_round_down_shape(shape), count) for shape, count in demand.counts)
         )

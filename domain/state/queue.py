@@ -31,7 +31,13 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.demand_classes import DemandClasses
 from ganger.domain.state.objects import copy_records
-from ganger.domain.state.refused_entities import NAMESPACE, Demand, NamespaceQueues, RefusedEntities, SortKey
+from ganger.domain.state.refused_entities import (
+    NAMESPACE,
+    MinimumDemand,
+    NamespaceQueues,
+    RefusedEntities,
+    SortKey,
+)
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long the Pods of an incomplete tree wait before their condition reports it. This is the longest time
@@ -103,7 +109,7 @@ class RefusedRequest(NamedTuple):
     shapes: tuple[PodShape, ...]
     pods: int
     keys: tuple[str, ...] = ()
-    demand: Demand | None = None
+    demand: MinimumDemand | None = None
 
 
 class WakeCondition(NamedTuple):

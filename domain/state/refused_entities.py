@@ -19,7 +19,7 @@ EntityQueue: TypeAlias = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
 
 
-class Demand(NamedTuple):
+class MinimumDemand(NamedTuple):
     """The minimum that a job needs to start: how many of its pending Pods must get nodes.
 
     `counts` gives the number of pending Pods of each shape. With a `topology_key`, all nodes must be in one
@@ -64,13 +64,13 @@ class _SortedLines(Generic[_Line]):
                 del self.lines[key]
 
 
-class RefusedEntities(_SortedLines[Demand | None]):
+class RefusedEntities(_SortedLines[MinimumDemand | None]):
     """The queue entities found unschedulable, grouped into sorted lists by their resource demand.
 
     The bucket under None has the entities that have changed since their refusal, or that wait for victims.
     """
 
-    def demand_of(self, name: str) -> Demand | None:
+    def demand_of(self, name: str) -> MinimumDemand | None:
         return self._filed_under[name][0] if name in self._filed_under else None
 
 

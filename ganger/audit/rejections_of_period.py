@@ -8,7 +8,7 @@ from ganger.audit.refusals.reader import RefusalReader
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
-from ganger.history.selection import Period, object_events, require_schedulable
+from ganger.history.selection import SelectedPeriod, object_events, require_schedulable
 from ganger.worker.cluster import Cluster
 
 _FIRST_STEP: Final = 2_000
@@ -22,7 +22,9 @@ class RejectionsOfPeriod:
     `positions` selects a page. It can precede the period, since a rejection has the position of its start.
     """
 
-    def __init__(self, cluster: Cluster, stages: Collection[str], period: Period, positions: range) -> None:
+    def __init__(
+        self, cluster: Cluster, stages: Collection[str], period: SelectedPeriod, positions: range
+    ) -> None:
         self._cluster = cluster
         self._by_schedulers = RejectionReader(cluster) if Stage.SCHEDULING in stages else None
         self._by_others = RefusalReader(cluster, stages)

@@ -11,7 +11,7 @@ from msgspec import UNSET
 from msgspec.json import decode
 
 from ganger.changes.items import JobHarm
-from ganger.changes.period import Period
+from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
 from ganger.domain.describing.operations import grouped, is_namespace_deletion
 from ganger.domain.findings.changes import Action, Change, Operation
@@ -33,7 +33,7 @@ _DOUBT: Final = "the log does not show which jobs had ended when the deletion of
 
 
 def deleted_jobs(
-    period: Period, rows: Sequence[JobRow], operations: Sequence[Operation], search: HarmSearch
+    period: ExaminedPeriod, rows: Sequence[JobRow], operations: Sequence[Operation], search: HarmSearch
 ) -> Iterator[Victim]:
     """Yield a victim for each job that waited or ran until its namespace was emptied in the period."""
     if period.end.state.observed is None:

@@ -13,7 +13,7 @@ from ganger.changes.deleted_jobs import deleted_jobs
 from ganger.changes.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 from ganger.changes.next_runs import NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.changes.past_harm import PastHarm
-from ganger.changes.period import Period, case_at_end, notes_on, period_until, unrecorded_parts
+from ganger.changes.period import ExaminedPeriod, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.changes.stopped_jobs import stopped_jobs
 from ganger.changes.stuck_jobs import StuckJobs
 from ganger.changes.tested_changes import can_be_judged
@@ -72,7 +72,7 @@ class _Account:
             return False
         return can_be_judged(self.operation, search.refusing_namespaces)
 
-    def is_in(self, period: Period) -> bool:
+    def is_in(self, period: ExaminedPeriod) -> bool:
         """A drain belongs to its cordon, so an operation lasts until the last stop that it has caused."""
         has_stopped = any(harm in (JobHarm.STOPPED, JobHarm.DELETED) for _, harm in self.victims)
         return has_stopped or period.has_change_of(self.operation)
@@ -108,7 +108,7 @@ def list_changes(
 class _Found(NamedTuple):
     """What a search has found. `victims` grows while the search runs."""
 
-    period: Period
+    period: ExaminedPeriod
     operations: Sequence[Operation]
     victims: list[Victim]
 
@@ -141,7 +141,7 @@ class ChangesSearch:
             self._found = _Found(self._period_of([]), [], [])
 
     @property
-    def period(self) -> Period:
+    def period(self) -> ExaminedPeriod:
         """The period of one operation begins earlier once the search has read that operation."""
         return self._found.period
 
@@ -171,7 +171,7 @@ class ChangesSearch:
             return self.period.since.now
         return self._end.cluster.event(self._position).at
 
-    def _period_of(self, operations: Sequence[Operation]) -> Period:
+    def _period_of(self, operations: Sequence[Operation]) -> ExaminedPeriod:
         if self._position is None:
             return period_until(self._end, self._since)
         before = _moment_before_operation(self._end, self._position, operations)
@@ -258,7 +258,9 @@ def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operatio
     return []
 
 
-def _find_victims(period: Period, operations: Sequence[Operation], search: HarmSearch) -> Iterator[Victim]:
+def _find_victims(
+    period: ExaminedPeriod, operations: Sequence[Operation], search: HarmSearch
+) -> Iterator[Victim]:
     """Yield first what is quick and matters most, so that a deadline takes what matters least.
 
     Stops need the rows of the week's jobs. If these take long to read, the jobs that are stuck now go first.
@@ -301,7 +303,7 @@ def _read_rows(end: Case, since: int, search: HarmSearch) -> list[JobRow] | None
     return [row for row in projection.jobs if search.sees(row.ref.subject)]
 
 
-def _next_runs(period: Period, runs: NextRuns, search: HarmSearch) -> Iterator[Victim]:
+def _next_runs(period: ExaminedPeriod, runs: NextRuns, search: HarmSearch) -> Iterator[Victim]:
     search.sentences += runs.unexamined
     for run in runs.blocked:
         harm = JobHarm.IF_SUBMITTED_AGAIN if run.ran_once else JobHarm.NEXT_RUN
@@ -368,7 +370,9 @@ def _is_visible(operation: Operation, search: HarmSearch) -> bool:
     return any(search.sees(change.ref.subject) for change in operation.changes)
 
 
-def _build_answer(period: Period, operations: Sequence[ListedOperation], search: HarmSearch) -> Changes:
+def _build_answer(
+    period: ExaminedPeriod, operations: Sequence[ListedOperation], search: HarmSearch
+) -> Changes:
     log = period.end.cluster.log
     start = Moment(log.position_before_start(), min(log_start_time(log) or 0, period.end.now))
     harms = {job.harm for each in operations for job in each.hurt}

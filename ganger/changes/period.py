@@ -23,7 +23,7 @@ NO_HISTORY: Final = (
 )
 
 
-class Period(NamedTuple):
+class ExaminedPeriod(NamedTuple):
     """The events after `since`, up to the State of `end`. That Case is about no job."""
 
     since: Moment
@@ -53,20 +53,20 @@ def case_at_end(cluster: Cluster, since: Moment | None, until: Moment | None) ->
     return Case(cluster, state, until.now if state.position == until.position else state.at, NO_JOB)
 
 
-def period_until(end: Case, since: Moment | None) -> Period:
+def period_until(end: Case, since: Moment | None) -> ExaminedPeriod:
     """Return the period from `since`, or else the last day. Raises BadRequest if it is negative."""
     if since is None:
         begin = max(end.now - DAY, 0)
-        return Period(Moment(min(end.cluster.log.position_at(begin), end.state.position), begin), end)
+        return ExaminedPeriod(Moment(min(end.cluster.log.position_at(begin), end.state.position), begin), end)
     if since.position > end.state.position or since.now > end.now:
         raise BadRequest(
             f"since is {rfc3339(since.now)} (position {since.position}), but must not be after the end of "
             f"the period, {rfc3339(end.now)} (position {end.state.position})"
         )
-    return Period(since, end)
+    return ExaminedPeriod(since, end)
 
 
-def unrecorded_parts(period: Period) -> Iterator[str]:
+def unrecorded_parts(period: ExaminedPeriod) -> Iterator[str]:
     """Yield a sentence for each part of the period in which changes or their harm may be missing."""
     log, end = period.end.cluster.log, period.end
     start = log.head_before_start()
@@ -82,7 +82,7 @@ def unrecorded_parts(period: Period) -> Iterator[str]:
             yield f"{clause[0].upper()}{clause[1:]}."
 
 
-def notes_on(period: Period) -> Iterator[str]:
+def notes_on(period: ExaminedPeriod) -> Iterator[str]:
     """Yield a sentence for each limit of the record that hides no harm in the time that it covers."""
     log, end = period.end.cluster.log, period.end
     begins = log_start_time(log) or 0
@@ -92,7 +92,7 @@ def notes_on(period: Period) -> Iterator[str]:
     yield from describe_gaps([gap for gap in harmless if gap.cause != "listing"])
 
 
-def _gaps_in(period: Period) -> list[NotWatched]:
+def _gaps_in(period: ExaminedPeriod) -> list[NotWatched]:
     """Return the gaps in a period, and the gap since then if the recorder's stop has ended the period.
 
     Every exported recording ends in a gap, so the last second is left out.

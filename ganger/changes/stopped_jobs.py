@@ -6,7 +6,7 @@ from typing import Final
 
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
-from ganger.changes.period import Period
+from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
 from ganger.domain.describing.stop_words import describe_stop
 from ganger.domain.findings.changes import Blame, Change, Operation
@@ -29,7 +29,7 @@ _PROMPT_DRAIN_US: Final = 60 * SECOND
 
 
 def stopped_jobs(
-    period: Period,
+    period: ExaminedPeriod,
     rows: Sequence[JobRow],
     operations: Sequence[Operation],
     search: HarmSearch,
@@ -50,7 +50,7 @@ def stopped_jobs(
 
 
 def _victims_among(
-    stops: Iterable[Stop], row: JobRow, period: Period, suspects: "_Suspects", search: HarmSearch
+    stops: Iterable[Stop], row: JobRow, period: ExaminedPeriod, suspects: "_Suspects", search: HarmSearch
 ) -> Iterator[Victim]:
     for stop in stops:
         if stop.position <= period.since.position or _only_moved_service(stop, row):
@@ -64,7 +64,7 @@ def _victims_among(
             yield Victim(row.ref, JobHarm.STOPPED, Moment(stop.position, stop.at), cause, blamed)
 
 
-def _was_stopped_from_outside(row: JobRow, period: Period) -> bool:
+def _was_stopped_from_outside(row: JobRow, period: ExaminedPeriod) -> bool:
     """A stop has the time that Kubernetes wrote, in whole seconds, and the log gets it a little later."""
     since = period.since.now - LOG_DELAY_US
     return any(

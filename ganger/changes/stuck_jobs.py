@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeVar
 from ganger.audit.reexamination import TimeToExamine, needs_of_job, times_to_examine
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
-from ganger.changes.period import Period
+from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
 from ganger.domain.findings.changes import Action, Blame, Change, Operation
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
@@ -108,7 +108,7 @@ _Result = TypeVar("_Result", _Verdicts, _Blamed)
 class StuckJobs:
     """Finds the stuck jobs of a period. `at_end` comes first, since it spares `earlier` most searches."""
 
-    def __init__(self, period: Period, operations: Sequence[Operation], search: HarmSearch) -> None:
+    def __init__(self, period: ExaminedPeriod, operations: Sequence[Operation], search: HarmSearch) -> None:
         self._period = period
         self._search = search
         self._recent = [each for each in operations if period.has_change_of(each)]

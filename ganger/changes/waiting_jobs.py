@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 
 from ganger.changes.items import JobHarm
-from ganger.changes.period import Period
+from ganger.changes.period import ExaminedPeriod
 from ganger.changes.stuck_jobs import WaitingJob, first_remedy_of
 from ganger.changes.victims import HarmSearch, Victim
 from ganger.domain.findings.changes import Blame
@@ -18,7 +18,9 @@ from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 
 
-def delayed_jobs(period: Period, waiting: Sequence[WaitingJob], search: HarmSearch) -> Iterator[Victim]:
+def delayed_jobs(
+    period: ExaminedPeriod, waiting: Sequence[WaitingJob], search: HarmSearch
+) -> Iterator[Victim]:
     """Search equal jobs in their order: what does not help one of them does not help those behind it."""
     end = period.end
     cleared = defaultdict[Hashable, list[set[Hashable]]](list)

@@ -32,7 +32,7 @@ class EventSelection:
 
 
 @dataclass(frozen=True)
-class Period:
+class SelectedPeriod:
     """The positions in (`after`, `last`], and their times. `after` is 0 if a time precedes the log."""
 
     after: int
@@ -41,12 +41,12 @@ class Period:
     until_us: int
 
 
-def parse_period(cluster: Cluster, wanted: EventSelection) -> Period:
+def parse_period(cluster: Cluster, wanted: EventSelection) -> SelectedPeriod:
     log = cluster.log
     start = log.head_before_start()
     head = log.head()
     if not (wanted.since or wanted.until):
-        return Period(0, head.position, start.at, max(head.at, present_time(cluster)))
+        return SelectedPeriod(0, head.position, start.at, max(head.at, present_time(cluster)))
     since = wanted.since or "0"
     until = wanted.until or str(head.position)
     since_us = _parse_time(cluster, "since", since)
@@ -63,7 +63,9 @@ def parse_period(cluster: Cluster, wanted: EventSelection) -> Period:
     else:
         after = log.position_at(since_us - 1) if since_us > start.at else 0
     last = int(until) if until.isdecimal() else log.position_at(until_us)
-    return Period(after, last, since_us, until_us if wanted.until else max(until_us, present_time(cluster)))
+    return SelectedPeriod(
+        after, last, since_us, until_us if wanted.until else max(until_us, present_time(cluster))
+    )
 
 
 def _parse_time(cluster: Cluster, field: str, text: str) -> int:

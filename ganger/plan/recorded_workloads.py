@@ -25,7 +25,7 @@ from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
-from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.demand import DatedDemand
 from ganger.domain.workloads.lives.pod_life import PodLife, SeenTime
 from ganger.domain.workloads.lives.runs import job_life
 from ganger.domain.workloads.queues.kueue.reading import ParsedKueueObjects
@@ -315,7 +315,7 @@ def _row_of_workload(
 
 def _time_with_nodes(pods: list[RecordedPod], needs: int) -> int | None:
     """Return when `needs` of the Pods first had nodes; None if they never had."""
-    return job_life([pod.life for pod in pods], [Demand(needs=needs)], created=0).bound
+    return job_life([pod.life for pod in pods], [DatedDemand(needs=needs)], created=0).bound
 
 
 def _have_waited_for_each_other(pods: list[RecordedPod], bound: int | None) -> bool:

@@ -35,7 +35,7 @@ from ganger.domain.state.pre_bind import next_bind_deadline
 from ganger.domain.state.queue import Entity, Lane, LastOutcome, RefusedRequest
 from ganger.domain.state.queueing_hints import has_topology_constraint
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.requeueing import simulate_repeated_refusal
 from ganger.domain.state.state import State
 from ganger.store.fair_lock import FairLock
@@ -381,7 +381,7 @@ class SkippingWorker(Worker):
         return self.limits.decisions - in_last_run, self.limits.events - in_last_run
 
 
-def _cached_may_fit_function(state: State) -> Callable[[Demand], bool]:
+def _cached_may_fit_function(state: State) -> Callable[[MinimumDemand], bool]:
     """Return `CapacityBound.may_fit`, cached until a node or a Pod on a node changes."""
     return state.cached(
         _cached_may_fit_function, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit)
@@ -389,7 +389,7 @@ def _cached_may_fit_function(state: State) -> Callable[[Demand], bool]:
 
 
 def _find_certain_refusal(
-    state: State, entity: Entity, may_fit: Callable[[Demand], bool]
+    state: State, entity: Entity, may_fit: Callable[[MinimumDemand], bool]
 ) -> CertainRefusal | None:
     """Return a CertainRefusal if retrying `entity` is sure to fail again; None if it must be tried."""
     if entity.verdict is not LastOutcome.REJECTED or entity.changed > entity.snapshot:

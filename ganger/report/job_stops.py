@@ -11,7 +11,7 @@ from ganger.domain.findings.stops import SLOW_END_US, JobStops, Stop, StopDetail
 from ganger.domain.job_life import JobState
 from ganger.domain.kube.times import LATEST
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.domain.workloads.lives.runs import Activity, Period
+from ganger.domain.workloads.lives.runs import Activity, SteadyPeriod
 from ganger.domain.workloads.stops.deletions import was_deleted_early
 from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.report.pod_gpus import TrackedPod
@@ -47,7 +47,7 @@ def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | 
     )
 
 
-def _stage_after_stops(counted: JobState, present: Period) -> JobState:
+def _stage_after_stops(counted: JobState, present: SteadyPeriod) -> JobState:
     """Correct the stage of the counts, in which a stopped Pod runs until it is gone."""
     if present.activity is Activity.RUNS:
         return JobState.RUNNING

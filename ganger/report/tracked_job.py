@@ -19,7 +19,13 @@ from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState, job_state_of
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.lives.demand import Demand, demand_of, reported_end, reported_start, with_demand
+from ganger.domain.workloads.lives.demand import (
+    DatedDemand,
+    demand_of,
+    reported_end,
+    reported_start,
+    with_demand,
+)
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart
@@ -135,7 +141,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     """The most Pods that it has had at once before its start."""
     looks: int = 0
     """How often `job_life` was asked for its first start."""
-    demands: tuple[Demand, ...] = ()
+    demands: tuple[DatedDemand, ...] = ()
     signs: tuple[StopSign, ...] = ()
     """The signs about the whole job."""
     deleted_pods: list[TrackedPod] = []
@@ -266,7 +272,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             of_objects = max(part.gpus for part in self.parts.values()) if top.is_composed else top.gpus
         return of_objects or of_groups
 
-    def _update_size(self, demand: Demand, declared_gpus: Gpus) -> None:
+    def _update_size(self, demand: DatedDemand, declared_gpus: Gpus) -> None:
         """Update the job's GPUs: those that it wanted at its start, or else the most of its Pods at once."""
         pods = self.counts.pods_in(WANTED)
         gpus = self.counts.gpus_in(WANTED)
@@ -290,7 +296,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         if life.admitted is None and not is_held:
             life.move_to(JobState.SCHEDULING, admitted or self.changed)
 
-    def _update_first_start(self, demand: Demand) -> None:
+    def _update_first_start(self, demand: DatedDemand) -> None:
         counts = self.counts
         needed = 1 if self.is_old_service else demand.needs or counts.pods_in(WANTED) or 1
         if self.life.bound is None:  # it needs no fewer because it is being deleted
@@ -320,9 +326,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     def _start_of_first_replica(self) -> int | None:
         needs = min((part.needs for part in self.parts.values() if part.is_group and part.needs), default=1)
         lives = [pod.life for pod in self.pods.values()]
-        return job_life(lives, [Demand(needs=needs)], created=self.life.created).started
+        return job_life(lives, [DatedDemand(needs=needs)], created=self.life.created).started
 
-    def _update_stage(self, demand: Demand, *, is_held: bool) -> None:
+    def _update_stage(self, demand: DatedDemand, *, is_held: bool) -> None:
         life = self.life
         counts = self.counts
         if not counts.pods_in(UNFINISHED) and (ended := self._end_without_pods(is_held=is_held)) is not None:
@@ -344,7 +350,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             return self.life.ended or self.changed
         return reported_end(self.parts.values())
 
-    def _update_gpu_demand(self, demand: Demand, awaited_gpus: Gpus, *, had_nodes: bool) -> None:
+    def _update_gpu_demand(self, demand: DatedDemand, awaited_gpus: Gpus, *, had_nodes: bool) -> None:
         """Update the number of GPUs that the job is waiting for.
 
         A job first seen late is assumed to have waited for all its GPUs from creation to binding.

@@ -26,7 +26,7 @@ from ganger.why.answer.conclusions import Conclusions
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
-from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
+from ganger.why.checks.shortage.demand import GroupDemand, demand_of_pods, demands_of_entity
 from ganger.why.checks.shortage.record import exceeds_empty_nodes
 
 _FIGURE_IN_TRAIT: Final = re.compile(r"^(only|at most) \S+( \w*B\b)?|^\d+|s?( each)?$")
@@ -183,11 +183,11 @@ def _lacks_on_empty_nodes(case: Case) -> Iterator[str]:
         needs["the job"] = demands_of_entity(case, state, plan.entity)
     capacity = NodeCapacity(state.nodes.usage_for_cycle())
 
-    steps: dict[str, Callable[[Demand], Demand]] = {
+    steps: dict[str, Callable[[GroupDemand], GroupDemand]] = {
         "other jobs": lambda demand: demand,
         "unmet labels": lambda demand: _with_shapes(demand, partial(_with_meant_labels, capacity)),
         "taints and cordons": lambda demand: _with_shapes(demand, _tolerating_all),
-        "topology": lambda demand: Demand(pod_sets=tuple(demand.all_pod_sets), running=demand.running),
+        "topology": lambda demand: GroupDemand(pod_sets=tuple(demand.all_pod_sets), running=demand.running),
     }
     for whom, demands in needs.items():
         lifted = demands
@@ -200,7 +200,7 @@ def _lacks_on_empty_nodes(case: Case) -> Iterator[str]:
             yield from (f"too little {name} for {whom}" for name in _scarce_resources(capacity, lifted[0]))
 
 
-def _scarce_resources(capacity: NodeCapacity, demand: Demand) -> Iterator[str]:
+def _scarce_resources(capacity: NodeCapacity, demand: GroupDemand) -> Iterator[str]:
     """Yield each resource that would be too scarce on empty nodes even if no other resource mattered."""
     for pods in demand.pod_sets:
         for name in requests_of(pods.shape):
@@ -208,7 +208,7 @@ def _scarce_resources(capacity: NodeCapacity, demand: Demand) -> Iterator[str]:
                 yield name
 
 
-def _with_shapes(demand: Demand, change: Callable[[PodShape], PodShape]) -> Demand:
+def _with_shapes(demand: GroupDemand, change: Callable[[PodShape], PodShape]) -> GroupDemand:
     return demand._replace(
         pod_sets=tuple(each._replace(shape=change(each.shape)) for each in demand.pod_sets),
         children=tuple(_with_shapes(child, change) for child in demand.children),

@@ -25,7 +25,7 @@ from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.gpu.policy_state import NodeRefusal
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
 
@@ -83,7 +83,7 @@ def _shorten_refusal_to_backoff(refusal: NodeRefusal) -> NodeRefusal:
     return replace(refusal, until_us=end)
 
 
-def _fits_on_other_nodes(state: State, demand: Demand, nodes: frozenset[str]) -> bool:
+def _fits_on_other_nodes(state: State, demand: MinimumDemand, nodes: frozenset[str]) -> bool:
     """Whether the nodes other than `nodes` would have enough places for `demand` if they were empty."""
     cache = state.cached(_fits_on_other_nodes, state.nodes.current_columns(), dict[Hashable, bool])
     if (demand, nodes) not in cache:
@@ -100,7 +100,7 @@ def _fits_on_other_nodes(state: State, demand: Demand, nodes: frozenset[str]) ->
     return cache[demand, nodes]
 
 
-def needs_plugin_devices(state: State, demand: Demand) -> bool:
+def needs_plugin_devices(state: State, demand: MinimumDemand) -> bool:
     """Whether every Pod requests device-plugin devices, and so cannot use a node with device errors."""
     return all(
         any(

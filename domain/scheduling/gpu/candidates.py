@@ -1,7 +1,7 @@
 """The entities that are worth an attempt under the policy `gpu`, in their order.
 
-A refused entity is left out if the nodes cannot take enough Pods of its `Demand` (`CapacityBound`). The nodes
-that it avoids do not count for it. Held nodes count only if it is exempt from a hold.
+A refused entity is left out if the nodes cannot take enough Pods of its `MinimumDemand` (`CapacityBound`).
+The nodes that it avoids do not count for it. Held nodes count only if it is exempt from a hold.
 
 The work follows the entities that come out, not those that wait. A whole class of demands is left out if its
 least demand cannot be met, and a demand of another class is checked only when its first entity is next. A
@@ -29,7 +29,7 @@ from ganger.domain.state.deadlines import latest_deadline, time_limits_revision
 from ganger.domain.state.demand_classes import DemandClass
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 _SPARE_ENTRIES: Final = 64
@@ -93,7 +93,7 @@ class _FitChecker:
         self._bounds: dict[tuple[str | None, bool], CapacityBound] = {}
         self._has_plugins = bool(state.config.added_plugins)
 
-    def may_start(self, entity: Entity, demand: Demand) -> bool:
+    def may_start(self, entity: Entity, demand: MinimumDemand) -> bool:
         """Whether a job may fit on nodes that it does not avoid. Held nodes count only if it may use them."""
         state, now = self._state, self._now
         skipped = (each.node for each in refusals_still_in_force(state, entity, now))
@@ -129,7 +129,7 @@ class _FitChecker:
 
     def may_fit(
         self,
-        demand: Demand,
+        demand: MinimumDemand,
         holder: str | None = None,
         *,
         backfills: bool = False,
@@ -147,15 +147,17 @@ class _FitChecker:
         (self._met if fits else self._unmet).add(key)
         return fits
 
-    def _may_fit_on_open_nodes(self, namespace: str, demand: Demand, *, backfills: bool = False) -> bool:
+    def _may_fit_on_open_nodes(
+        self, namespace: str, demand: MinimumDemand, *, backfills: bool = False
+    ) -> bool:
         return self.may_fit(demand, backfills=backfills, avoided=self._closed_nodes_for(namespace, demand))
 
-    def _fits_only_on_held_nodes(self, namespace: str, demand: Demand) -> bool:
+    def _fits_only_on_held_nodes(self, namespace: str, demand: MinimumDemand) -> bool:
         return not self._may_fit_on_open_nodes(namespace, demand) and self._may_fit_on_open_nodes(
             namespace, demand, backfills=True
         )
 
-    def _closed_nodes_for(self, namespace: str, demand: Demand) -> frozenset[str]:
+    def _closed_nodes_for(self, namespace: str, demand: MinimumDemand) -> frozenset[str]:
         state = self._state
         is_closed = state.gpu.setbacks.device_errors and needs_plugin_devices(state, demand)
         return frozenset(nodes_closed_by_device_errors(state, namespace, self._now) if is_closed else ())
@@ -214,7 +216,7 @@ class BackfillIndex:
     """
 
     def __init__(self) -> None:
-        self._classes: dict[Demand, _ClassEntries] = {}
+        self._classes: dict[MinimumDemand, _ClassEntries] = {}
         self._now = self._version = self._entries = 0
 
     def index_changed_entities(self, state: State, now: int) -> None:

@@ -15,7 +15,7 @@ from ganger.domain.kube.policy import FAIR
 from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
 from ganger.domain.state.demand_classes import DemandClass, Head
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import TIMESTAMP, Demand, EntityQueue
+from ganger.domain.state.refused_entities import TIMESTAMP, EntityQueue, MinimumDemand
 from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
@@ -70,7 +70,7 @@ class HoldContenders:
         self._state, self._now, self._hold_after_us = state, now, state.policy.hold_after_us
         self._with_kept_room = with_kept_room
         self._unlisted: list[DemandClass] = []
-        self._firsts: dict[Demand, list[str]] = {}
+        self._firsts: dict[MinimumDemand, list[str]] = {}
         queue, names = state.queue, list(state.gpu.holds)
         names += (name for _, name in queue.refused.lines.get(None, ()))
         for each in queue.classes.by_rounded.values():
@@ -141,12 +141,12 @@ class HoldContenders:
             if name not in self._listed and self._is_contender(of_class, name, demand):
                 yield self._state.queue.entities[name]
 
-    def _is_contender(self, of_class: DemandClass, name: str, demand: Demand) -> bool:
+    def _is_contender(self, of_class: DemandClass, name: str, demand: MinimumDemand) -> bool:
         if demand not in self._firsts:
             self._firsts[demand] = self._contenders_with_demand(of_class, demand)
         return name in self._firsts[demand]
 
-    def _contenders_with_demand(self, of_class: DemandClass, demand: Demand) -> list[str]:
+    def _contenders_with_demand(self, of_class: DemandClass, demand: MinimumDemand) -> list[str]:
         state, entities = self._state, self._state.queue.entities
         bucket = state.queue.refused.lines[demand]
         if state.gpu_claims.pods:
@@ -188,7 +188,7 @@ class HoldContenders:
 
 
 def _claim_specs_of(state: State, entity: Entity) -> Hashable:
-    """Return the ResourceClaim specs of each pending Pod of a job, which its `Demand` does not include."""
+    """Return the ResourceClaim specs of each pending Pod of a job, which its `MinimumDemand` lacks."""
     claims, counted = state.devices.claims, state.gpu_claims.pods
     keys = (sorted(counted[pod.key].claims) for pod in state.pending_pods_of(entity) if pod.key in counted)
     return tuple(tuple(claims[key].spec if key in claims else None for key in of_pod) for of_pod in keys)

@@ -47,7 +47,7 @@ from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
@@ -291,7 +291,7 @@ class HoldBounds:
     The capacity in `kept` is reserved for lost Pods, and counts as used.
     """
 
-    def __init__(self, state: State, now: int, least: Demand, kept: Sequence[NodeReservation]) -> None:
+    def __init__(self, state: State, now: int, least: MinimumDemand, kept: Sequence[NodeReservation]) -> None:
         self._state, self._now, self._least = state, now, least
         self._usage = state.nodes.usage_for_cycle(state.profile_of(least.scheduler))
         apply_reservations(self._usage, kept)

@@ -11,7 +11,7 @@ from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 
@@ -64,7 +64,7 @@ class FreeRoom:
         """Return at most how many of `pods` fit on the nodes that share one value of `label`."""
         return self._count_shapes_in_best_domain(_count_by_shape(pods), label)
 
-    def may_fit_demand(self, demand: Demand) -> bool:
+    def may_fit_demand(self, demand: MinimumDemand) -> bool:
         """Return False if the needed number of Pods certainly does not fit on the nodes."""
         counts = dict(demand.counts)
         if demand.topology_key is not None:

@@ -29,7 +29,7 @@ _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 _RELEVANT_STATUS: Final = re.compile(rb'"type":"(?!Suspended)|"ready":|"failedIndexes":|"deletionTimestamp":')
 
 
-class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class DatedDemand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What a job wants from the time `since` on. A number of Pods is 0 if no object gives it.
 
     `needs` is how many of the `wanted` Pods are enough to run. `is_held`: it is suspended or not admitted.
@@ -197,7 +197,7 @@ def _was_ended_on_purpose(facts: JobFacts) -> bool:
     return bool(facts.resume) or "deadline" in f"{facts.failed.reason} {facts.failed.message}".lower()
 
 
-def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
+def demand_of(parts: Iterable[PartLife], since: int) -> DatedDemand:
     """Sum up what the parts of a job want. The top object overrides those that it owns."""
     top = None
     wanted = needs = edited = called_off = 0
@@ -225,7 +225,7 @@ def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
     is_smaller_gang = len(minimums) == 1 and 1 < minimums[0] < wanted
     if not needs:
         needs = sum(minimums) if is_smaller_gang or not wanted else wanted
-    return Demand(
+    return DatedDemand(
         since,
         needs,
         wanted,
@@ -240,7 +240,7 @@ def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
     )
 
 
-def with_demand(demands: tuple[Demand, ...], new: Demand) -> tuple[Demand, ...]:
+def with_demand(demands: tuple[DatedDemand, ...], new: DatedDemand) -> tuple[DatedDemand, ...]:
     """Return a job's demands after a change of its parts.
 
     Parts are seen in any order, so the job's own object also tells what the job wanted before. And a job

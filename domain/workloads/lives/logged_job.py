@@ -20,7 +20,7 @@ from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.domain.workloads.lives.demand import (
     PARSE_ERRORS,
     QUEUED_KINDS,
-    Demand,
+    DatedDemand,
     PartLife,
     demand_of,
     reported_end,
@@ -47,7 +47,7 @@ class LoggedJob:
         observed: ev.ClusterObserved | None,
         reader_at: Callable[[int, str], JobReader | None],
     ) -> None:
-        self.demands: tuple[Demand, ...] = ()
+        self.demands: tuple[DatedDemand, ...] = ()
         self._subject = subject
         self._reader_at = reader_at
         self._parts: dict[str, PartLife] = {}

@@ -21,11 +21,11 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.stops import SLOW_END_US, Stop
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.demand import DatedDemand
 from ganger.domain.workloads.lives.members import members_of
 from ganger.domain.workloads.lives.pod_life import PodLife
 
-ONE_POD_IS_ENOUGH: Final = (Demand(needs=1),)
+ONE_POD_IS_ENOUGH: Final = (DatedDemand(needs=1),)
 
 _REACTION_US: Final = 60 * SECOND
 """A run that ends so soon after a stop has ended because of that stop."""
@@ -50,7 +50,7 @@ class Activity(enum.IntEnum):
     IDLE = 5
 
 
-class Period(msgspec.Struct, gc=False):
+class SteadyPeriod(msgspec.Struct, gc=False):
     """A time in which a job's counts do not change. `until` is LATEST while it lasts.
 
     `size` is how many Pods the job wants. `is_partial` means that some of them have nodes, and others not.
@@ -92,7 +92,7 @@ class JobLife(NamedTuple):
     `bound` is when the Pods that it needs first had nodes, and `started` when they first ran.
     """
 
-    periods: Sequence[Period]
+    periods: Sequence[SteadyPeriod]
     bound: int | None
     started: int | None
     stops: Sequence[Stop]
@@ -111,7 +111,7 @@ class JobLife(NamedTuple):
 
     def runs(self) -> list[Run]:
         runs: list[Run] = []
-        pause: list[Period] = []
+        pause: list[SteadyPeriod] = []
         first_stop = 0
         for is_run, group in groupby(self.periods, lambda each: each.activity is Activity.RUNS):
             periods = list(group)
@@ -168,13 +168,13 @@ class JobLife(NamedTuple):
                 yield replace(stop, ran_for=min(stop.ran_for, run_times.get(stop, LATEST)))
 
 
-def _outlasts(run: Run, pause: Sequence[Period]) -> bool:
+def _outlasts(run: Run, pause: Sequence[SteadyPeriod]) -> bool:
     """Whether a job kept some nodes in a pause, and was not stopped, as when a node was silent for a time."""
     was_stopped = bool(run.stops) and run.stops[-1].at >= run.ended - _REACTION_US
     return not was_stopped and all(each.is_partial or each.activity is Activity.STARTS for each in pause)
 
 
-def length_of(periods: Iterable[Period], now: int = LATEST) -> int:
+def length_of(periods: Iterable[SteadyPeriod], now: int = LATEST) -> int:
     return sum(max(min(each.until, now) - each.since, 0) for each in periods)
 
 
@@ -194,7 +194,7 @@ def are_first_pods(pods: Sequence[PodLife], created: int, wanted: int) -> bool:
 
 def job_life(
     pods: Sequence[PodLife],
-    demands: Sequence[Demand],
+    demands: Sequence[DatedDemand],
     stops: Sequence[Stop] = (),
     *,
     created: int,
@@ -212,7 +212,7 @@ def job_life(
     changes = _count_changes(pods, demands, stops, created)
     if started_by is not None:
         changes.setdefault(2 * max(started_by, created), [0] * len(_COUNTERS))
-    sweep = _Sweep(demands or (Demand(),), stops, started_by)
+    sweep = _Sweep(demands or (DatedDemand(),), stops, started_by)
     for moment in sorted(changes):
         sweep.add_period(moment // 2, changes[moment])
     if sweep.started is None and ran is not None:
@@ -222,7 +222,7 @@ def job_life(
 
 
 def _count_changes(
-    pods: Sequence[PodLife], demands: Sequence[Demand], stops: Sequence[Stop], created: int
+    pods: Sequence[PodLife], demands: Sequence[DatedDemand], stops: Sequence[Stop], created: int
 ) -> dict[int, list[int]]:
     """Return how the counters change at each moment.
 
@@ -280,7 +280,7 @@ def _spans_between_pods(
 class _Sweep:
     """Decides what a job does at each moment, in the order of time."""
 
-    def __init__(self, demands: Sequence[Demand], stops: Sequence[Stop], started_by: int | None) -> None:
+    def __init__(self, demands: Sequence[DatedDemand], stops: Sequence[Stop], started_by: int | None) -> None:
         self.bound: int | None = None
         self.started: int | None = None
         self._demands = demands
@@ -290,7 +290,7 @@ class _Sweep:
         self._first_size = 0
         self._most_done = 0
         """The most Pods that have run or succeeded at once."""
-        self._periods: list[Period] = []
+        self._periods: list[SteadyPeriod] = []
 
     def add_period(self, at: int, changes: Sequence[int]) -> None:
         self._counts = [count + change for count, change in zip(self._counts, changes, strict=True)]
@@ -313,7 +313,7 @@ class _Sweep:
         if self._periods:
             self._periods[-1].until = at
         is_partial = bound > 0 and (bound < active or not has_nodes)
-        self._periods.append(Period(at, LATEST, activity, demand.wanted or active, is_partial))
+        self._periods.append(SteadyPeriod(at, LATEST, activity, demand.wanted or active, is_partial))
 
     def _note_first_steps(self, at: int, needed: int) -> None:
         _, bound, running, succeeded, *_ = self._counts
@@ -323,7 +323,7 @@ class _Sweep:
         if self.bound is None and (bound + succeeded >= needed or self.started is not None):
             self.bound = at
 
-    def _lacks_node_for_next_completion(self, demand: Demand) -> bool:
+    def _lacks_node_for_next_completion(self, demand: DatedDemand) -> bool:
         active, bound, _, succeeded, *_ = self._counts
         return succeeded > 0 and demand.needs_all and bound < min(active, demand.needs, self._first_size)
 
@@ -345,7 +345,7 @@ class _Sweep:
             for period in before:
                 period.activity = pause
 
-    def _needed_pods(self, demand: Demand) -> int:
+    def _needed_pods(self, demand: DatedDemand) -> int:
         """Return how many Pods must run or have succeeded."""
         active, _, _, succeeded, vacant, _ = self._counts
         needed = demand.needs or active + vacant + succeeded
@@ -354,7 +354,7 @@ class _Sweep:
             needed = min(needed + succeeded if demand.needs else needed, self._most_done)
         return max(needed, 1)
 
-    def _activity_between_runs(self, demand: Demand, *, has_nodes: bool) -> Activity:
+    def _activity_between_runs(self, demand: DatedDemand, *, has_nodes: bool) -> Activity:
         active, bound, running, *_ = self._counts
         has_started = self.started is not None
         if demand.is_scaled_to_zero:
@@ -367,7 +367,7 @@ class _Sweep:
             return Activity.LACKS_NODES
         return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
 
-    def finish(self, over: int | None) -> list[Period]:
+    def finish(self, over: int | None) -> list[SteadyPeriod]:
         """Return the periods. A job that ends soon after it has lost Pods has not waited for new Pods."""
         periods = self._periods
         if over is None and self._has_ended_with_its_pods():
@@ -381,7 +381,7 @@ class _Sweep:
         if length_of(each for each in last if each.is_wait) <= SLOW_END_US:
             for period in (each for each in last if each.activity is Activity.LACKS_PODS):
                 period.activity = Activity.IDLE
-        return [*periods, Period(over, LATEST, Activity.IDLE, 0, is_partial=False)]
+        return [*periods, SteadyPeriod(over, LATEST, Activity.IDLE, 0, is_partial=False)]
 
     def _has_ended_with_its_pods(self) -> bool:
         """Whether the job has no Pods, and no object that would make or await further Pods."""
@@ -391,5 +391,5 @@ class _Sweep:
         return self.bound is not None or not demand.needs
 
 
-def _is_taken_down(period: Period) -> bool:
+def _is_taken_down(period: SteadyPeriod) -> bool:
     return period.activity in (Activity.LACKS_PODS, Activity.IDLE) or period.since == period.until

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.stops import Stop, StopCause, StopDetail, StopSign
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.demand import DatedDemand
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, PodLife
-from ganger.domain.workloads.lives.runs import Activity, Period, job_life
+from ganger.domain.workloads.lives.runs import Activity, SteadyPeriod, job_life
 
 _TAKEDOWN_US: Final = 60 * SECOND
 """A job that is being taken down can outlast its Pods by this time, as in a deleted namespace."""
@@ -32,7 +32,7 @@ def was_deleted_early(life: PodLife, over: int | None) -> bool:
 
 
 def stopping_deletions(
-    lives: Sequence[PodLife], demands: Sequence[Demand], stops: Sequence[Stop], over: int | None
+    lives: Sequence[PodLife], demands: Sequence[DatedDemand], stops: Sequence[Stop], over: int | None
 ) -> Iterator[tuple[PodLife, StopSign]]:
     """Yield each Pod whose deletion has stopped the job, with a sign. `stops` are those that have signs."""
     deleted = [life for life in lives if was_deleted_early(life, over)]
@@ -58,7 +58,11 @@ class _JobWithDeletions:
     """A job's Pods, demands and stops, sorted so that no deletion needs a search of all of them."""
 
     def __init__(
-        self, lives: Sequence[PodLife], demands: Sequence[Demand], stops: Sequence[Stop], over: int | None
+        self,
+        lives: Sequence[PodLife],
+        demands: Sequence[DatedDemand],
+        stops: Sequence[Stop],
+        over: int | None,
     ) -> None:
         self._lives = sorted((life for life in lives if life.phase), key=_CREATED)
         self._ends = sorted(life.ended for life in self._lives if life.ended is not None)
@@ -116,7 +120,7 @@ class _JobWithDeletions:
             by_key.setdefault(life.key, []).append(life)
         return by_key
 
-    def _demands_between(self, since: int, until: int) -> Sequence[Demand]:
+    def _demands_between(self, since: int, until: int) -> Sequence[DatedDemand]:
         first = max(bisect_right(self._demands, since, key=_SINCE) - 1, 0)
         return self._demands[first : bisect_right(self._demands, until, key=_SINCE)]
 
@@ -147,7 +151,7 @@ class _JobWithDeletions:
         return index >= 0 and self._periods[index].activity is Activity.RUNS
 
     @cached_property
-    def _periods(self) -> Sequence[Period]:
+    def _periods(self) -> Sequence[SteadyPeriod]:
         """The job's periods, in which a service, too, stops running when it lacks a Pod."""
         lives = [
             replace(life, ended=life.ended - _EARLY_US) if life.deletion_position and life.ended else life

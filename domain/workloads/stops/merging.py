@@ -39,7 +39,7 @@ from ganger.domain.findings.stops import (
     StopSign,
 )
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.demand import DatedDemand
 from ganger.domain.workloads.lives.members import members_of
 from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
@@ -136,7 +136,7 @@ def merge_signs(
     lives: Iterable[PodLife],
     job_signs: Iterable[StopSign] = (),
     *,
-    demands: Sequence[Demand] = (),
+    demands: Sequence[DatedDemand] = (),
     is_complete: bool = False,
     has_one_pod: bool = False,
     over: int | None = None,

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.workloads.lives.runs import Activity, JobLife, Period, length_of
+from ganger.domain.workloads.lives.runs import Activity, JobLife, SteadyPeriod, length_of
 
 _USUAL_STARTUP_US: Final = 10 * SECOND
 _NOTABLE_US: Final = 60 * SECOND
@@ -43,7 +43,9 @@ def summarize_life(life: JobLife, now: int, *, known_since: int | None = None) -
     return "; ".join(clauses)
 
 
-def _name_parts_of_wait(life: JobLife, periods: Sequence[Period], now: int, notable: int) -> Iterator[str]:
+def _name_parts_of_wait(
+    life: JobLife, periods: Sequence[SteadyPeriod], now: int, notable: int
+) -> Iterator[str]:
     """Name the parts of the wait that came after the job first had its nodes."""
     begin = periods[0].since
     parts = []
@@ -64,7 +66,7 @@ def _name_parts_of_wait(life: JobLife, periods: Sequence[Period], now: int, nota
         yield f"the wait includes {' and '.join(parts)}"
 
 
-def _other_times(periods: Sequence[Period], now: int, notable: int) -> Iterator[str]:
+def _other_times(periods: Sequence[SteadyPeriod], now: int, notable: int) -> Iterator[str]:
     partly = length_of((each for each in periods if each.is_partial), now)
     if partly >= notable:
         yield f"for {format_two_units(partly)}, only some of its Pods had nodes"

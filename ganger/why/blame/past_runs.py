@@ -15,7 +15,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_group
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
-from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.demand import DatedDemand
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.lives.runs import Activity, job_life
 from ganger.domain.workloads.reporters.kubelet import LONG_RUN_US
@@ -256,7 +256,7 @@ class PastPods:
             for life in self._lives
             if self._bindings[life.uid] < before and self._ends.get(life.uid, MAX_POSITION) > after
         ]
-        periods = job_life(lives, [Demand(needs=max(needed, 1))], created=0).periods
+        periods = job_life(lives, [DatedDemand(needs=max(needed, 1))], created=0).periods
         bindings = {life.bound for life in lives if self._bindings[life.uid] > after}
         starts = [
             each.since for each in periods if each.activity is Activity.STARTS and each.since in bindings

@@ -25,7 +25,7 @@ from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, reser
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex
 
@@ -37,7 +37,7 @@ _MAX_K: Final = 8
 """The second bound is computed for each `k` up to this."""
 
 
-def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, Demand]]:
+def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, MinimumDemand]]:
     """Yield each other waiting Pod or group with its demand, including Pods of other schedulers.
 
     The Pod of a DaemonSet is no rival if every attempt of `own` leaves room for it.
@@ -52,12 +52,12 @@ def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, De
             yield pod, single_pods_demand(pod.spec.shape, 1, pod.spec.priority, pod.spec.scheduler)
 
 
-def single_pods_demand(shape: PodShape, count: int, priority: int, scheduler: str) -> Demand:
+def single_pods_demand(shape: PodShape, count: int, priority: int, scheduler: str) -> MinimumDemand:
     """The demand of Pods that are bound one by one."""
-    return Demand(((shape, count),), 1, priority, scheduler)
+    return MinimumDemand(((shape, count),), 1, priority, scheduler)
 
 
-def _rival_demand(state: State, entity: Entity) -> Demand | None:
+def _rival_demand(state: State, entity: Entity) -> MinimumDemand | None:
     """Return what a competing Pod or gang requests. A gang may count as single Pods:
 
     the policy `gpu` reserves nodes before a gang fits, and kube-scheduler binds a Workload's Pods one by one.
@@ -100,7 +100,7 @@ class Rivalry:
     def _only_resources_matter(self) -> bool:
         """True if counting resources determines whether the job fits."""
         if self._state.config.added_plugins:
-            return False  # a filter of another package can read more of a Pod than a Demand has
+            return False  # a filter of another package can read more of a Pod than a MinimumDemand has
         if any(each.followers or (each.parent and each.topology_key) for each in self._groups):
             return False
         is_barred_alike = len(self._barred_nodes_by_pod) == 1
@@ -112,7 +112,7 @@ class Rivalry:
         index = AntiAffinityIndex(self._state)
         return list(map(index.barred_nodes, dict.fromkeys(map(index.terms_barring_pod, self._pods))))
 
-    def rivals_taking_room(self, rivals: Mapping[Demand, int]) -> list[Demand]:
+    def rivals_taking_room(self, rivals: Mapping[MinimumDemand, int]) -> list[MinimumDemand]:
         """Return the rivals that can take the job's room; none if the job fits in any order.
 
         If resource counts cannot prove that, every rival that fits on one of the job's nodes is returned.
@@ -139,7 +139,7 @@ class Rivalry:
             )
         ]
 
-    def new_nodes_needed(self, rivals: Mapping[Demand, int], new: NodeFacts, most: int) -> int | None:
+    def new_nodes_needed(self, rivals: Mapping[MinimumDemand, int], new: NodeFacts, most: int) -> int | None:
         """Return how many new nodes let the job fit even if rivals go first; None if over `most`.
 
         More nodes can let a rival gang fit, which then needs further nodes. So the number is raised until it
@@ -147,7 +147,7 @@ class Rivalry:
         """
         if (domain := self._domain_of(new)) is None or not self._only_resources_matter:
             return None
-        fitting: Mapping[Demand, int] = {}
+        fitting: Mapping[MinimumDemand, int] = {}
 
         def is_enough(number: int) -> bool:
             return self._job_fits_despite_rivals(domain, fitting, new, number)
@@ -190,19 +190,19 @@ class Rivalry:
         return rows
 
     def _rivals_that_may_fit(
-        self, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
-    ) -> dict[Demand, int]:
+        self, rivals: Mapping[MinimumDemand, int], new: NodeFacts | None = None, number: int = 0
+    ) -> dict[MinimumDemand, int]:
         """Return the rivals that could start before the job, after adding `number` copies of `new`.
 
         A Pod of a lower priority can overtake a job that is in backoff, and stays if the job never preempts.
         """
         spec = self._pods[0].spec
 
-        def may_come_first(rival: Demand) -> bool:
+        def may_come_first(rival: MinimumDemand) -> bool:
             is_behind = rival.priority < self._own.priority and rival.scheduler == spec.scheduler
             return not is_behind or spec.preemption_policy == "Never"
 
-        def may_fit(rival: Demand) -> bool:
+        def may_fit(rival: MinimumDemand) -> bool:
             if new is None:
                 return self._capacity.may_fit(rival)
             return rival.needed <= sum(
@@ -216,7 +216,7 @@ class Rivalry:
         return {each: count for each, count in rivals.items() if may_come_first(each) and may_fit(each)}
 
     def _job_fits_despite_rivals(
-        self, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
+        self, domain: str, rivals: Mapping[MinimumDemand, int], new: NodeFacts | None = None, number: int = 0
     ) -> bool:
         """Return True if the job fits in `domain` even after all rivals, given `number` new nodes."""
         places = (
@@ -226,7 +226,12 @@ class Rivalry:
         return sum(places) >= self._needed
 
     def _count_surely_fitting_pods(
-        self, shape: PodShape, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None, number: int
+        self,
+        shape: PodShape,
+        domain: str,
+        rivals: Mapping[MinimumDemand, int],
+        new: NodeFacts | None,
+        number: int,
     ) -> int:
         usage, rows = self._usage, self._node_rows_with_room.get(domain, {}).get(shape, [])
         names = [name for name, _ in shape.requests if name in usage.columns.column]
@@ -237,7 +242,7 @@ class Rivalry:
         def amounts(of: PodShape) -> Amounts:
             return (1, *map(of.requested, names))
 
-        def add_rival(rival: Demand, times: int) -> None:
+        def add_rival(rival: MinimumDemand, times: int) -> None:
             for other, count in rival.counts:
                 fitting = np.flatnonzero(self._capacity.max_pods_by_node(other, rival)[rows]).tolist()
                 targets = [on_rows[index] for index in fitting]
@@ -251,7 +256,7 @@ class Rivalry:
             add_rival(rival, times)
         if pods:  # without rivals, a trial shows exactly how the job's unlike Pods fit beside each other
             unlike = tuple(each for each in self._shapes.items() if each[0] != shape)
-            add_rival(Demand(unlike, 1, self._own.priority, self._pods[0].spec.scheduler), 1)
+            add_rival(MinimumDemand(unlike, 1, self._own.priority, self._pods[0].spec.scheduler), 1)
         free = zip(*(usage.free(usage.columns.column[n])[rows].tolist() for n in (PODS, *names)), strict=True)
         nodes = Counter(map(FreeNode, free, map(frozenset, on_rows)))
         if new is not None:

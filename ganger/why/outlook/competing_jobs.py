@@ -14,7 +14,7 @@ from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -96,7 +96,7 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
             return bool((node_eligibility(usage, shape).allowed & allowed).any())
         return own_nodes.may_fit_demand(single_pods_demand(shape, 1, 0, ""))
 
-    def competes_for_nodes(waiting: Entity | Pod, demand: Demand) -> bool:
+    def competes_for_nodes(waiting: Entity | Pod, demand: MinimumDemand) -> bool:
         pod = waiting if isinstance(waiting, Pod) else next(state.pending_pods_of(waiting))
         likeness = demand, pod.spec.preemption_policy, state.has_affinity_terms and pod.spec.peer
         if likeness not in competes_cache:
@@ -119,7 +119,7 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
     )
 
 
-def _gets_nodes_later(case: Case, pod: Pod, demand: Demand) -> bool:
+def _gets_nodes_later(case: Case, pod: Pod, demand: MinimumDemand) -> bool:
     """Whether the waiting `pod` of another job gets a node once the running jobs have ended."""
     trial = copy_after_running_jobs(case).trial
     entity = trial.state.queue.entities.get(trial.state.entity_name(pod))

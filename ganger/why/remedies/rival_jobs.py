@@ -24,7 +24,7 @@ from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import Demand
+from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
@@ -58,7 +58,7 @@ class _Rival(NamedTuple):
     """A competing job and its resource demand. `entity` is None if the scheduler has not queued it."""
 
     job: Ref
-    demand: Demand
+    demand: MinimumDemand
     is_ahead: bool
     entity: Entity | None = None
 
@@ -108,7 +108,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     )
 
 
-def _asks_no_less(demand: Demand, pod: Pod) -> bool:
+def _asks_no_less(demand: MinimumDemand, pod: Pod) -> bool:
     return demand.scheduler == pod.spec.scheduler and all(
         shape.requested(name) >= int(amount)
         for shape, _ in demand.counts

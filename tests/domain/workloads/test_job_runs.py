@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.findings.stops import Stop, StopCause
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.demand import DatedDemand
 from ganger.domain.workloads.lives.members import members_of
 from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.lives.runs import job_life, length_of
@@ -21,7 +21,7 @@ def pod(name, created, started=None, ended=None, **fields):
 
 
 def wants(pods, since=0, needs=0, **fields):
-    return Demand(since * MINUTE, needs or pods, pods, has_controller=True, **fields)
+    return DatedDemand(since * MINUTE, needs or pods, pods, has_controller=True, **fields)
 
 
 CASES = {

@@ -39,7 +39,7 @@ class PodSet(NamedTuple):
     """One of the Pods, if their disks are part of `shape`."""
 
 
-class Demand(NamedTuple):
+class GroupDemand(NamedTuple):
     """A group in which all `pod_sets` and `children` must fit, within one domain of `topology_key`.
 
     `pinned_to` is the domain of its running members. `running` are members that wait for the others.
@@ -47,19 +47,19 @@ class Demand(NamedTuple):
 
     part: GangPart = GangPart()
     pod_sets: tuple[PodSet, ...] = ()
-    children: "tuple[Demand, ...]" = ()
+    children: "tuple[GroupDemand, ...]" = ()
     topology_key: str | None = None
     pinned_to: str | None = None
     choice: Choice | None = None
     running: tuple[Pod, ...] = ()
     has_spare_pods: bool = False
 
-    def walk(self) -> "Iterator[Demand]":
+    def walk(self) -> "Iterator[GroupDemand]":
         yield self
         for child in self.children:
             yield from child.walk()
 
-    def without_constraint(self, key: str) -> "Demand":
+    def without_constraint(self, key: str) -> "GroupDemand":
         """Return the demand without the topology constraints for `key`, at any depth."""
         demand = self._replace(children=tuple(child.without_constraint(key) for child in self.children))
         return demand._replace(topology_key=None, pinned_to=None) if self.topology_key == key else demand
@@ -75,7 +75,7 @@ class Demand(NamedTuple):
         return sizes, self.topology_key, self.pinned_to, *(child.likeness for child in self.children)
 
 
-def demands_of_entity(case: Case, state: State, entity: Entity) -> list[Demand]:
+def demands_of_entity(case: Case, state: State, entity: Entity) -> list[GroupDemand]:
     """Return the alternatives of which one must fit for `entity` to start; none if they are not known."""
     job = case.job
     if not entity.is_pod:
@@ -85,7 +85,7 @@ def demands_of_entity(case: Case, state: State, entity: Entity) -> list[Demand]:
     return [demand_of_pods(case, list(state.pending_pods_of(entity)), 1)]
 
 
-def demand_of_whole_job(case: Case) -> Demand:
+def demand_of_whole_job(case: Case) -> GroupDemand:
     """Return the demand of a job without a group, if all the Pods that it needs must run at once."""
     job = case.job
     running = [pod for pod in job.bound if pod.deletion is None]
@@ -119,7 +119,7 @@ def demand_of_pods(
     needed: int,
     running: Sequence[Pod] = (),
     required: frozenset[str] = frozenset(),
-) -> Demand:
+) -> GroupDemand:
     """Return the demand of any `needed` of `pods`, which include the Pods with the keys `required`.
 
     If the scheduler may leave Pods out, each kind of Pod counts as if those left out were of that kind.
@@ -136,7 +136,7 @@ def demand_of_pods(
             peers = tuple(placed.get(kind_of(shape).requests, ()))
             disk_user = equal[0] if disk_requirements(shape) else None
             pod_sets.append(PodSet(_role_of(case, equal), shape, number, peers, disk_user))
-    return Demand(pod_sets=tuple(pod_sets), running=tuple(running), has_spare_pods=spare > 0)
+    return GroupDemand(pod_sets=tuple(pod_sets), running=tuple(running), has_spare_pods=spare > 0)
 
 
 def kind_of(shape: PodShape) -> PodShape:
@@ -190,7 +190,7 @@ class _TreeReader:
         self._state = state
         self._asked_groups = {pod.group for pod in case.job.pending}
 
-    def demands_of(self, branch: GroupToTry) -> list[Demand]:
+    def demands_of(self, branch: GroupToTry) -> list[GroupDemand]:
         demands = [self._demand_of_leaf(branch)] if branch.is_leaf else self._demands_of_composite(branch)
         tried, *further_leaders = branch.leader_subgroups or [branch]
         key = None if further_leaders else tried.group.topology_key
@@ -201,7 +201,7 @@ class _TreeReader:
             demands = [each.without_constraint(key) for each in demands]  # groups below have no choice left
         return [each._replace(part=part, topology_key=key, pinned_to=pinned_to) for each in demands]
 
-    def _demand_of_leaf(self, leaf: GroupToTry) -> Demand:
+    def _demand_of_leaf(self, leaf: GroupToTry) -> GroupDemand:
         pods = with_follower_placeholders(self._state, leaf.group, [pod for pod, _ in leaf.members])
         running = self._running_pods(leaf)
         demand = demand_of_pods(self._case, pods, leaf.group.min_count - leaf.bound, running, leaf.needed)
@@ -211,7 +211,7 @@ class _TreeReader:
         part = self._part_of(leaf.group)
         return demand._replace(pod_sets=tuple(each._replace(part=part) for each in demand.pod_sets))
 
-    def _demands_of_composite(self, composite: GroupToTry) -> list[Demand]:
+    def _demands_of_composite(self, composite: GroupToTry) -> list[GroupDemand]:
         waiting = [
             child
             for child in composite.children
@@ -225,7 +225,7 @@ class _TreeReader:
         running = self._running_pods(composite) if needed > 0 else ()
         needed = max(needed, 1)
 
-        replicas: dict[Hashable, list[list[Demand]]] = {}
+        replicas: dict[Hashable, list[list[GroupDemand]]] = {}
         for child in sorted(candidates, key=lambda child: not self._is_asked_about(child)):
             if not (demands := self.demands_of(child)):
                 return []
@@ -238,7 +238,9 @@ class _TreeReader:
         if needed < len(candidates):
             choice = Choice(needed, tuple(self._part_of(child.group) for child in candidates))
         in_order = (sorted(children, key=lambda child: child.part.name) for children in ways)
-        return [Demand(children=tuple(children), choice=choice, running=running) for children in in_order]
+        return [
+            GroupDemand(children=tuple(children), choice=choice, running=running) for children in in_order
+        ]
 
     def _running_pods(self, branch: GroupToTry) -> tuple[Pod, ...]:
         leaves = (each.group.key for each in branch.walk_groups() if each.is_leaf)
@@ -257,9 +259,11 @@ class _TreeReader:
         return GangPart(group.name, Ref.parse(group.subject))
 
 
-def _distinct_selections(replicas: Sequence[list[list[Demand]]], count: int) -> Iterator[list[list[Demand]]]:
+def _distinct_selections(
+    replicas: Sequence[list[list[GroupDemand]]], count: int
+) -> Iterator[list[list[GroupDemand]]]:
     """Yield the ways to take `count` groups from sets of equal groups. Which equal groups does not matter."""
-    unfinished: list[tuple[int, list[list[Demand]]]] = [(0, [])]
+    unfinished: list[tuple[int, list[list[GroupDemand]]]] = [(0, [])]
     while unfinished:
         index, chosen = unfinished.pop()
         missing = count - len(chosen)

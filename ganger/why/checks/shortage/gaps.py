@@ -17,7 +17,7 @@ import numpy as np
 from ganger.domain.findings.shortage import GangPart, Horizon, Replicas, Topology
 from ganger.domain.nodes.node_columns import NO_DOMAIN, Mask, Rows
 from ganger.why.checks.shortage.capacity import NodeCapacity
-from ganger.why.checks.shortage.demand import Demand
+from ganger.why.checks.shortage.demand import GroupDemand
 from ganger.why.checks.shortage.needs import GroupNeeds, Need
 from ganger.why.explaining.topology_domains import domain_noun
 
@@ -54,14 +54,14 @@ class GapFinder:
         self._awaited = awaited
         self._needs: dict[int, GroupNeeds] = {}
 
-    def find_gap(self, demand: Demand, horizon: Horizon) -> Gap | None:
+    def find_gap(self, demand: GroupDemand, horizon: Horizon) -> Gap | None:
         nodes = np.arange(len(self._capacity.columns))
         if horizon is Horizon.IF_EMPTY and (gap := self._gap_in_sum(demand, horizon, nodes)):
             # It would not fit without its topology constraints either.
             return self._gap_of_oversized_group(demand, nodes) or gap
         return self._gap_of_group(demand, horizon, nodes)
 
-    def _gap_of_oversized_group(self, demand: Demand, nodes: Rows) -> Gap | None:
+    def _gap_of_oversized_group(self, demand: GroupDemand, nodes: Rows) -> Gap | None:
         """Find a group below that only its own constraint stops. More domains would not help it."""
         for group, _ in self._needs_of(demand).constrained:
             has_enough_nodes = self._gap_in_sum(group, Horizon.IF_EMPTY, nodes) is None
@@ -69,7 +69,7 @@ class GapFinder:
                 return gap
         return None
 
-    def _gap_of_group(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
+    def _gap_of_group(self, demand: GroupDemand, horizon: Horizon, nodes: Rows) -> Gap | None:
         if (key := demand.topology_key) is None:
             return self._gap_within(demand, horizon, nodes)
         topology = Topology(key, domain_noun(key), demand.part, None, is_pinned=demand.pinned_to is not None)
@@ -94,7 +94,7 @@ class GapFinder:
         ruled_out = (*self._ruled_out_domains(topology, gaps, horizon), *gaps[best].ruled_out)
         return gaps[best]._replace(topology=(topology, *gaps[best].topology), ruled_out=ruled_out)
 
-    def _gap_within(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
+    def _gap_within(self, demand: GroupDemand, horizon: Horizon, nodes: Rows) -> Gap | None:
         """Find a gap on `nodes`, which already meet the group's own constraint."""
         for constrained, replicas in self._needs_of(demand).constrained:
             if len(replicas) > 1 and (gap := self._gap_of_replicas(constrained, replicas, horizon, nodes)):
@@ -103,7 +103,7 @@ class GapFinder:
                 return gap
         return self._gap_in_sum(demand, horizon, nodes)
 
-    def _gap_in_sum(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
+    def _gap_in_sum(self, demand: GroupDemand, horizon: Horizon, nodes: Rows) -> Gap | None:
         """Find a gap of all Pods together, regardless of topology."""
         needs = self._needs_of(demand)
         gap = self._gap_of_needs(needs.by_kind, horizon, nodes)
@@ -123,7 +123,7 @@ class GapFinder:
         return Gap(tuple(unmet), nodes, size) if unmet else None
 
     def _gap_of_replicas(
-        self, demand: Demand, groups: tuple[GangPart, ...], horizon: Horizon, nodes: Rows
+        self, demand: GroupDemand, groups: tuple[GangPart, ...], horizon: Horizon, nodes: Rows
     ) -> Gap | None:
         """Find whether the domains have room for too few of `groups`, each at least as large as `demand`."""
         needs = self._needs_of(demand).by_kind
@@ -179,7 +179,7 @@ class GapFinder:
         is_suitable = self._capacity.room(gap.needs[0].shape, Horizon.IF_EMPTY)[nodes] > 0
         return tuple(columns.names[row] for row in nodes[is_unlabelled & is_suitable].tolist())
 
-    def _domains(self, demand: Demand, nodes: Rows) -> Iterator[tuple[str, Rows]]:
+    def _domains(self, demand: GroupDemand, nodes: Rows) -> Iterator[tuple[str, Rows]]:
         """Yield the domains among `nodes` that the group may choose, with their nodes."""
         domains = self._capacity.columns.domains(str(demand.topology_key))
         is_inside = np.zeros(len(domains.of), dtype=np.bool_)
@@ -189,7 +189,7 @@ class GapFinder:
                 rows = domains.rows_of(number)
                 yield domains.names[number], rows[is_inside[rows]]
 
-    def _rank(self, demand: Demand, gap: Gap, nodes: Rows, *, is_never_enough: bool) -> _DomainRank:
+    def _rank(self, demand: GroupDemand, gap: Gap, nodes: Rows, *, is_never_enough: bool) -> _DomainRank:
         needs = self._needs_of(demand).by_kind
         has_nodes = all(need.room(self._capacity.without_own_pods, Horizon.IF_EMPTY, nodes) for need in needs)
         is_awaited = self._awaited is not None and self._awaited[nodes].any()
@@ -198,7 +198,7 @@ class GapFinder:
         )
         return _DomainRank(is_never_enough, not has_nodes, gap.size, not is_awaited, lacking_now)
 
-    def _needs_of(self, demand: Demand) -> GroupNeeds:
+    def _needs_of(self, demand: GroupDemand) -> GroupNeeds:
         if id(demand) not in self._needs:
             self._needs[id(demand)] = GroupNeeds(self._capacity, demand)
         return self._needs[id(demand)]

@@ -5,13 +5,13 @@ from typing import NamedTuple
 from ganger.domain.findings.shortage import GangPart, NodeShortage, Unit
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.shortage.demand import Demand, PodSet
+from ganger.why.checks.shortage.demand import GroupDemand, PodSet
 
 
 class RefusedPodSet(NamedTuple):
     """A pod set, and for how many of its Pods Kueue finds room in each domain."""
 
-    demand: Demand
+    demand: GroupDemand
     room_by_domain: dict[str, int]
 
     def is_explained_by(self, shortage: NodeShortage) -> bool:
@@ -34,6 +34,6 @@ def first_refused_pod_set(queued: QueuedWorkload) -> RefusedPodSet | None:
             required=pods.affinity or None,
         )
         part = GangPart(pods.name, role_size=pods.count) if len(queued.workload.pod_sets) > 1 else GangPart()
-        demand = Demand(pod_sets=(PodSet(part, shape, pods.count),), topology_key=pods.required_topology)
+        demand = GroupDemand(pod_sets=(PodSet(part, shape, pods.count),), topology_key=pods.required_topology)
         return RefusedPodSet(demand, room_by_domain)
     return None

@@ -12,7 +12,7 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.node_columns import AmountArray, Rows
 from ganger.domain.state.objects import Pod
 from ganger.why.checks.shortage.capacity import NodeCapacity, request_of, requests_of
-from ganger.why.checks.shortage.demand import Demand, PodSet, kind_of, smallest_shape
+from ganger.why.checks.shortage.demand import GroupDemand, PodSet, kind_of, smallest_shape
 
 _MAX_COMBINED_SHAPES: Final = 16
 
@@ -64,7 +64,7 @@ class Need(NamedTuple):
 class GroupNeeds:
     """The needs of a group and of all groups below it."""
 
-    def __init__(self, capacity: NodeCapacity, demand: Demand) -> None:
+    def __init__(self, capacity: NodeCapacity, demand: GroupDemand) -> None:
         self._capacity = capacity
         self._demand = demand
         self.by_kind = _needs_by(demand.all_pod_sets, kind_of)
@@ -92,11 +92,11 @@ class GroupNeeds:
         return [*by_shape, *sums, *leftovers]
 
     @cached_property
-    def constrained(self) -> list[tuple[Demand, tuple[GangPart, ...]]]:
+    def constrained(self) -> list[tuple[GroupDemand, tuple[GangPart, ...]]]:
         """The next groups below that have a topology constraint, each with the groups at least as large."""
         groups = [group for group in _constrained_descendants(self._demand) if group.all_pod_sets]
         sizes = [_pods_by_shape(group) for group in groups]
-        by_likeness: dict[Hashable, tuple[Demand, tuple[GangPart, ...]]] = {}
+        by_likeness: dict[Hashable, tuple[GroupDemand, tuple[GangPart, ...]]] = {}
         for group, size in zip(groups, sizes, strict=True):
             if group.likeness in by_likeness:
                 continue
@@ -136,7 +136,7 @@ def _need_beside(need: Need, rivals: Sequence[Need], resource: str) -> Need:
     return need._replace(only=resource, beside=tuple(parts), taken=taken)
 
 
-def _constrained_descendants(demand: Demand) -> Iterator[Demand]:
+def _constrained_descendants(demand: GroupDemand) -> Iterator[GroupDemand]:
     for child in demand.children:
         if child.topology_key is None:
             yield from _constrained_descendants(child)
@@ -144,7 +144,7 @@ def _constrained_descendants(demand: Demand) -> Iterator[Demand]:
             yield child
 
 
-def _pods_by_shape(demand: Demand) -> Counter[PodShape]:
+def _pods_by_shape(demand: GroupDemand) -> Counter[PodShape]:
     counts: Counter[PodShape] = Counter()
     for pod_set in demand.all_pod_sets:
         counts[pod_set.shape] += pod_set.number

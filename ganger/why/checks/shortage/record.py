@@ -23,7 +23,7 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
-from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
+from ganger.why.checks.shortage.demand import GroupDemand, demand_of_pods, demands_of_entity
 from ganger.why.checks.shortage.gaps import Gap, GapFinder
 from ganger.why.checks.shortage.holders import Occupants, find_holders, with_quota_holders_sorted
 from ganger.why.checks.shortage.rows import RowMaker
@@ -104,7 +104,7 @@ def find_kueue_domain_shortage(
     return shortage if shortage is not None and refused.is_explained_by(shortage) else None
 
 
-def exceeds_empty_nodes(state: State, demands: Sequence[Demand]) -> bool:
+def exceeds_empty_nodes(state: State, demands: Sequence[GroupDemand]) -> bool:
     """Return True if none of the alternative `demands` would fit even if all other jobs ended."""
     usage = state.nodes.usage_for_cycle()
     finders = (GapFinder(NodeCapacity(usage, own=_running_members(demand))) for demand in demands)
@@ -117,7 +117,7 @@ def exceeds_empty_nodes(state: State, demands: Sequence[Demand]) -> bool:
 def shortage_of_demands(
     case: Case,
     waiting: WaitingPods,
-    demands: Sequence[Demand],
+    demands: Sequence[GroupDemand],
     horizons: Sequence[Horizon],
     occupants: Occupants | None = None,
 ) -> NodeShortage | None:
@@ -165,7 +165,7 @@ def _places_of_disks(state: State, gap: Gap) -> tuple[str, ...]:
     return tuple(dict.fromkeys(describe_place_of_disks(state, pod) for pod in users))
 
 
-def _groups_starting_together(demand: Demand) -> dict[GangPart, int]:
+def _groups_starting_together(demand: GroupDemand) -> dict[GangPart, int]:
     while len(demand.children) == 1 and demand.choice is None:
         (demand,) = demand.children
     if demand.choice is not None:
@@ -207,7 +207,7 @@ def _domains_of_nodes(gap: Gap, capacity: NodeCapacity, nodes: Sequence[NodesWit
 
 
 def _ruled_out_domains(
-    best: Gap, demand: Demand, capacity: NodeCapacity, horizon: Horizon
+    best: Gap, demand: GroupDemand, capacity: NodeCapacity, horizon: Horizon
 ) -> Iterator[NodeShortage]:
     for gap in best.ruled_out[:_MAX_ROWS]:
         rows = tuple(_make_rows(gap, demand, capacity, horizon, None))
@@ -215,7 +215,7 @@ def _ruled_out_domains(
 
 
 def _hopeless_groups(
-    alternatives: Iterable[tuple[Demand, NodeCapacity]],
+    alternatives: Iterable[tuple[GroupDemand, NodeCapacity]],
 ) -> Iterator[tuple[GangPart, NodeShortage]]:
     """Yield the groups that start by themselves, but lack room even on empty nodes, with that shortage."""
     for demand, capacity in alternatives:
@@ -237,7 +237,7 @@ def _runs_with_minimum(waiting: WaitingPods) -> bool:
     return group is not None and group.kind == POD_GROUP and waiting.state.has_minimum(group)
 
 
-def _enclosing_group(case: Case, entity: Entity, demand: Demand) -> Ref | None:
+def _enclosing_group(case: Case, entity: Entity, demand: GroupDemand) -> Ref | None:
     """Return the smallest group with the whole demand, if the question is about a Pod or another group."""
     root = case.state.group_of(entity.name)
     if root is None or root.foreign or case.ref.kind not in SCHEDULED_KINDS:
@@ -277,7 +277,7 @@ def _countable_pods(case: Case) -> WaitingPods | None:
 
 
 def _capacities(
-    case: Case, waiting: WaitingPods, demands: Sequence[Demand], occupants: Occupants | None
+    case: Case, waiting: WaitingPods, demands: Sequence[GroupDemand], occupants: Occupants | None
 ) -> Iterator[NodeCapacity]:
     now = policy_of(waiting.state).node_usage_for(waiting.entity, waiting.pods, case.now)
     today = waiting.state
@@ -294,12 +294,12 @@ def _capacities(
         yield NodeCapacity(now, at_best, _running_members(demand), daemons, count_unhealthy, unlisted)
 
 
-def _running_members(demand: Demand) -> list[Pod]:
+def _running_members(demand: GroupDemand) -> list[Pod]:
     return list({pod.key: pod for group in demand.walk() for pod in group.running}.values())
 
 
 def _make_rows(
-    gap: Gap, demand: Demand, capacity: NodeCapacity, horizon: Horizon, occupants: Occupants | None
+    gap: Gap, demand: GroupDemand, capacity: NodeCapacity, horizon: Horizon, occupants: Occupants | None
 ) -> Iterator[ShortageRow]:
     has_spare_pods = any(group.has_spare_pods for group in demand.walk())
     for need in gap.needs[:_MAX_ROWS]:

@@ -80,7 +80,7 @@ def scheduler_would_miss(state: State, entity: Entity, searched: PlacementSearch
     return not schedule_tree(group_to_try_for(state, entity), usage, lean=lean).succeeded
 
 
-class _Demand(NamedTuple):
+class _PlanPart(NamedTuple):
     """One part of a placement plan: how many members of a PodGroup must fit on which nodes."""
 
     needed: int
@@ -88,7 +88,7 @@ class _Demand(NamedTuple):
     rows: Rows
 
 
-_Plan = tuple[_Demand, ...]
+_Plan = tuple[_PlanPart, ...]
 
 
 def _placement_plans(need: PlacementNeed, usage: NodeUsage, rows: Rows) -> Iterator[_Plan]:
@@ -97,15 +97,15 @@ def _placement_plans(need: PlacementNeed, usage: NodeUsage, rows: Rows) -> Itera
         if _count_pods_in_plan(plan):
             yield plan
         else:  # a group that has its minimum starts with one more Pod
-            for number, demand in enumerate(plan):
-                yield (*plan[:number], demand._replace(needed=1), *plan[number + 1 :])
+            for number, part in enumerate(plan):
+                yield (*plan[:number], part._replace(needed=1), *plan[number + 1 :])
 
 
 def _group_and_domain_choices(need: PlacementNeed, usage: NodeUsage, rows: Rows) -> Iterator[_Plan]:
     for inner in need.candidate_node_sets(usage, rows):
         if need.is_leaf:
             if len(need.members) >= need.needed:
-                yield (_Demand(need.needed, need, inner),)
+                yield (_PlanPart(need.needed, need, inner),)
             continue
         for children in combinations(need.children, need.needed):
             below = [
@@ -113,11 +113,11 @@ def _group_and_domain_choices(need: PlacementNeed, usage: NodeUsage, rows: Rows)
                 for child in children
             ]
             for chosen in product(*below):
-                yield tuple(demand for plan in chosen for demand in plan)
+                yield tuple(part for plan in chosen for part in plan)
 
 
 def _count_pods_in_plan(plan: _Plan) -> int:
-    return sum(demand.needed for demand in plan)
+    return sum(part.needed for part in plan)
 
 
 class _PlacementSearch:
@@ -133,8 +133,8 @@ class _PlacementSearch:
         self._plan = plan
         self._in_order = in_order
         self._most = steps
-        self._left = [dict(demand.need.shape_counts) for demand in plan]
-        self._missing = [demand.needed for demand in plan]
+        self._left = [dict(part.need.shape_counts) for part in plan]
+        self._missing = [part.needed for part in plan]
         self._placed: list[tuple[int, PodShape, int]] = []
         self._seen: set[tuple[tuple[int, int, int], ...]] = set()
         self._numbers: list[dict[PodShape, int]] = [
@@ -189,7 +189,7 @@ class _PlacementSearch:
         return False
 
     def _node_by_pod(self) -> tuple[tuple[str, str], ...]:
-        pods = [_pod_keys_by_shape(demand.need) for demand in self._plan]
+        pods = [_pod_keys_by_shape(part.need) for part in self._plan]
         names = self._usage.names
         return tuple((pods[index][shape].pop(0), names[row]) for index, shape, row in self._placed)
 
