@@ -16,7 +16,7 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.adapter import ForeignGang
 from ganger.domain.workloads.gang_systems.kueue import Kueue
-from ganger.domain.workloads.jobs.owners import is_daemon_set
+from ganger.domain.workloads.jobs.lasting_kinds import DAEMON_SET
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Source,
     TrimmedMetadata,
@@ -91,7 +91,7 @@ class ObservedWaits:
         if (pod.spec.scheduler_name or DEFAULT_SCHEDULER) in schedules:
             return True
         owners = pod.metadata.owner_references or ()
-        return any(each.controller and is_daemon_set(each.api_version, each.kind) for each in owners)
+        return any(each.kind == DAEMON_SET for each in owners)
 
     def drop_pod(self, key: str) -> None:
         if (before := self._pods.pop(key)) is not None:

@@ -14,11 +14,11 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import OWN_FAILURES, PREEMPTIONS, JobStops, Stop, StopCause, StopDetail
 from ganger.domain.kube import kinds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND
+from ganger.domain.workloads.jobs.lasting_kinds import is_service
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.stops import SettledStops, read_settled_stops, stops_of_job
 from ganger.history.times.moments import Moment
 from ganger.report.rows import JobRow
-from ganger.report.tracked_pods import SERVICE_PREFIXES
 from ganger.why.blame.preemption import blame_for_preemption, repeat_preemption
 from ganger.why.blame.stopping_changes import explains_stop, names_no_reason
 from ganger.why.case.case import Case
@@ -75,7 +75,7 @@ def _was_stopped_from_outside(row: JobRow, period: ExaminedPeriod) -> bool:
 def _only_moved_service(stop: Stop, row: JobRow) -> bool:
     """Whether a service without GPUs was drained, and soon ran again. Nearly every drain does that."""
     is_orderly = stop.cause in (StopCause.DRAINED, StopCause.SCALED_DOWN) or names_no_reason(stop)
-    if not is_orderly or row.gpus or not row.ref.subject.startswith(SERVICE_PREFIXES):
+    if not is_orderly or row.gpus or not is_service(row.ref.subject):
         return False
     due = stop.at + _LONGEST_MOVE_US
     return not any(

@@ -26,6 +26,7 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.history.followed_pods import lives_of_pods
@@ -49,8 +50,6 @@ _MAX_DELETED: Final = 100
 _MAX_MANIFESTS: Final = 1_000
 """Manifests that are read to find out which workloads own the Pods."""
 
-DAEMON_SET: Final = "DaemonSet/"
-"""The subject prefix of DaemonSets, whose Pods come with the nodes and compete with no job."""
 
 _SCHEDULED_MARKER: Final = b'"outcome":"scheduled"'
 """The bytes that mark a successful attempt in a log line, so that others need no decoding."""
@@ -147,10 +146,11 @@ def summarize_wait(
         else:
             siblings = _describe_sibling_usage(each, resource)
     overtakers = overtakers_among(cluster, state, record, [*wait.overtakers, *gone])
+    # The Pods of a DaemonSet come with the nodes, and compete with no job.
     first = [
         each
         for each in _group_by_workload(cluster, sorted(overtakers, key=_newest_start_sort_key))
-        if each.workload is None or not (each.workload == workload or each.workload.startswith(DAEMON_SET))
+        if each.workload is None or not (each.workload == workload or is_daemon_set(each.workload))
     ]
     return WaitSummary(
         since=since,

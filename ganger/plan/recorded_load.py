@@ -28,6 +28,8 @@ from ganger.domain.state.stored_manifests import (
     creation_time_or,
 )
 from ganger.domain.state.totals import is_extended_resource
+from ganger.domain.workloads.jobs.lasting_kinds import PER_NODE_KINDS
+from ganger.domain.workloads.jobs.owners import OwnerMetadata, is_daemon_or_mirror_pod
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.times.moments import Moment
 from ganger.plan.load import KueueChange, Load, LoadJob, LoadNode, NodeChange, TemplateIndex
@@ -46,8 +48,6 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
 
 _OMITTED_GROUP_FIELDS: Final = (FOLLOWERS, "parentCompositePodGroupName", "resourceClaims")
-_DAEMON_OWNER_KINDS: Final = ("DaemonSet", "Node")
-"""The owners of Pods that come with a node."""
 _QUEUE_SYSTEMS: Final = {"kueue.x-k8s.io": "Kueue", "volcano.sh": "Volcano", "run.ai": "KAI"}
 """The names of queueing systems, by the suffix of their API groups."""
 
@@ -252,7 +252,7 @@ class LoadBuilder:
         return [
             row
             for row in (*with_pods, *waiting)
-            if row.created <= self._until and row.kind not in _DAEMON_OWNER_KINDS
+            if row.created <= self._until and row.kind not in PER_NODE_KINDS
         ]
 
     def _jobs_of_row(
@@ -290,10 +290,11 @@ class LoadBuilder:
 
 
 def _daemon_of(pod: objects.Pod, manifest: dict[str, Any]) -> str | None:
-    for owner in manifest["metadata"].get("ownerReferences") or ():
-        if owner.get("kind") in _DAEMON_OWNER_KINDS:
-            return f"{pod.namespace}/{owner.get('name')}" if owner["kind"] == "DaemonSet" else pod.key
-    return None
+    """Return the key of a Pod's DaemonSet, or that of a static Pod itself; None for other Pods."""
+    if not is_daemon_or_mirror_pod(manifest["metadata"]):
+        return None
+    owners = OwnerMetadata.from_metadata(manifest["metadata"]).owners
+    return f"{pod.namespace}/{owners[0].name}" if owners else pod.key
 
 
 def _may_ask_for_gpus(pods: list[RecordedPod]) -> bool:

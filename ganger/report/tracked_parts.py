@@ -16,6 +16,7 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.domain.workloads.jobs.job_view import root_group_of
+from ganger.domain.workloads.jobs.lasting_kinds import is_service
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, OwnerRef
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.lives.demand import PARSE_ERRORS, QUEUED_KINDS
@@ -25,7 +26,7 @@ from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex
 from ganger.report.job_parts import TemplateGpus, TrackedPart
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import TrackedNodes
-from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
+from ganger.report.tracked_pods import TrackedPods
 
 _NAMES_JOB: Final = re.compile(rb'"ownerReferences"|"labels"')
 
@@ -158,7 +159,7 @@ class TrackedParts:
         with suppress(ValueError):  # a file can have any text there, which is then ignored
             part.created = seen.log_or_object_time(creation_time_or(manifest["metadata"], seen.at))
         # It may have had other Pods.
-        part.is_standing = part.created < seen.at and short_subject.startswith(SERVICE_PREFIXES)
+        part.is_standing = part.created < seen.at and is_service(short_subject)
         part.detect_relevant_change(kind, stored.body)
         self._update_part_from_manifest(part, kind, manifest)
         job = self._filing.find_or_create_job(subject, part.maker)

@@ -13,8 +13,8 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
+from ganger.domain.workloads.jobs.lasting_kinds import SERVICE_KINDS, is_service
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife, SeenTime
 from ganger.report.job_index import JobIndex
@@ -23,8 +23,6 @@ from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import TrackedNodes
 
 _OLD_SERVICE_AGE_US: Final = 3600 * SECOND
-SERVICE_PREFIXES: Final = tuple(f"{each.declared.kind.name}/" for each in READERS if each.is_service)
-_SERVING_OWNERS: Final = ("DaemonSet", "ReplicaSet", "StatefulSet")
 _MAX_NEEDS: Final = 16
 """The limit on different Pods of one job. A job with more could use at least the nodes of these."""
 
@@ -88,9 +86,8 @@ class TrackedPods:
             job.labels, job.asks = dict(pod.labels) | job.labels, job.asks if job.life.bound else ()
         self._add_pod_gpu_need_to_job(job, tracked)
         if maker.owners:
-            kind = maker.owners[0].kind
-            job.is_service |= kind in _SERVING_OWNERS
-            job.is_old_service |= kind == "DaemonSet" or _is_service_older_than_log(
+            job.is_service |= maker.owners[0].kind in SERVICE_KINDS
+            job.is_old_service |= maker.belongs_to_node or _is_service_older_than_log(
                 job.subject, life.created, self.seen
             )
         self._filing.add_member(pod.subject, tracked, job)
@@ -168,7 +165,7 @@ class TrackedPods:
 
 def _is_service_older_than_log(subject: str, created: int, seen: SeenTime) -> bool:
     """Whether the log first sees a service so late that its first Pods may have been replaced."""
-    return created < seen.at - _OLD_SERVICE_AGE_US and subject.startswith(SERVICE_PREFIXES)
+    return created < seen.at - _OLD_SERVICE_AGE_US and is_service(subject)
 
 
 @lru_cache(maxsize=1024)

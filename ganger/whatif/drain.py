@@ -64,7 +64,9 @@ class Drain:
         self._fork = fork
         pods = active_pods_on_nodes(fork.cluster, nodes) if nodes else []
         self._left = {
-            pod.key: (pod.uid, manifest) for pod, manifest in pods if not is_daemon_or_mirror_pod(manifest)
+            pod.key: (pod.uid, manifest)
+            for pod, manifest in pods
+            if not _is_ignored_by_drain(manifest["metadata"])
         }
         self._ignored = len(pods) - len(self._left)
         self._budgets = {
@@ -248,3 +250,10 @@ def evictions_by_new_taints(before: State, after: State, nodes: Iterable[str]) -
             )
             if pods:
                 yield TaintEviction(node=node, taint=format_taint(taint), pods=pods)
+
+
+def _is_ignored_by_drain(metadata: Mapping[str, Any]) -> bool:
+    """kubectl evicts the Pods of an operator's own kind of DaemonSet. Source: kubectl, daemonSetFilter."""
+    controller = controller_reference(metadata) or {}
+    is_of_operator = "." in controller.get("apiVersion", "")
+    return is_daemon_or_mirror_pod(metadata) and not is_of_operator

@@ -78,7 +78,7 @@ def _copy_daemon_pods(cluster: Cluster, model: str, nodes: Sequence[str]) -> Ite
     payloads = [
         replacement_pod_event(manifest, f"{pod.name}-{node}", random_uid(), cluster.clock.now(), node=node)
         for pod, manifest in active_pods_on_nodes(cluster, {model})
-        if is_daemon_or_mirror_pod(manifest)
+        if is_daemon_or_mirror_pod(manifest["metadata"])
         for node in nodes
     ]
     if payloads:

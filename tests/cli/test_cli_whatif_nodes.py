@@ -110,9 +110,15 @@ def test_drain_reports_a_gang_falling_below_its_min_count(ganger, dump):
     assert (job["effect"], job["waiting"]) == ("waits", 1)
 
 
+def test_drain_evicts_the_pod_of_an_operators_daemon_set(ganger, dump):
+    daemon = owned(running("agent"), "DaemonSet", "agent", "example.com/v1")
+    assert ganger(*dump(node("a"), daemon), "--drain", "a").out.startswith("The drain stops Pods of 1 job")
+
+
 @pytest.mark.slow
-def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump):
-    daemon = owned(running("agent", cpu="6"), "DaemonSet", "agent")
+@pytest.mark.parametrize("version", ["apps/v1", "example.com/v1"])
+def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump, version):
+    daemon = owned(running("agent", cpu="6"), "DaemonSet", "agent", version)
     waiting = [owned(pod(f"web-{n}", cpu="1")) for n in range(30)]
     ask = dump(node("a", cpu="8", unschedulable=True), daemon, *waiting)
 

@@ -51,7 +51,7 @@ from ganger.domain.workloads.gang_systems.adapter import ForeignGang
 from ganger.domain.workloads.gang_systems.groups import TranslatedGroup, to_native_groups
 from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
-from ganger.domain.workloads.jobs.owners import is_daemon_set
+from ganger.domain.workloads.jobs.lasting_kinds import DAEMON_SET
 from ganger.domain.workloads.jobs.summaries import ParsedJob
 from ganger.domain.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
@@ -155,7 +155,7 @@ class ObservedGangs:
         """
         metadata, spec = pod.metadata, pod.spec
         owners = metadata.owner_references or ()
-        if len(owners) != 1 or not is_daemon_set(owners[0].api_version, owners[0].kind):
+        if len(owners) != 1 or (owners[0].api_version, owners[0].kind) != ("apps/v1", DAEMON_SET):
             return False
         if metadata.annotations or spec.scheduling_group or not spec.node_name:
             return False

@@ -49,6 +49,10 @@ class OwnerLookup(NamedTuple):
         """Build a lookup with the owner cache that a cluster shares with its copies."""
         return cls(cluster.manifests_at, _owner_cache_of(cluster.original.state), cluster.copied_at)
 
+    def owners_of(self, record: Pod | Group) -> OwnerMetadata:
+        ((_, owners),) = self.pair_with_owners([record])
+        return owners
+
     def pair_with_owners(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, OwnerMetadata]]:
         """Yield each of `records` with its owners and the labels that name its job."""
         shared: dict[OwnerMetadata, OwnerMetadata] = {}

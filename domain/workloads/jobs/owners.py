@@ -10,6 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.job_indexes import JOB_UID
 from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
+from ganger.domain.state.stored_manifests import MIRROR
+from ganger.domain.workloads.jobs.lasting_kinds import PER_NODE_KINDS
 from ganger.domain.workloads.jobs.registry import READERS
 
 TEMPLATE_HASH: Final = "pod-template-hash"
@@ -42,8 +44,6 @@ _NAMED_ABOVE: Final = tuple(
     for child, pattern in reader.child_names
 )
 
-_MIRROR_ANNOTATION: Final = "kubernetes.io/config.mirror"
-
 
 class OwnerRef(NamedTuple):
     """A reference to an owner in the same namespace. `qualified` is its kind, with its group if known."""
@@ -75,7 +75,7 @@ class OwnerMetadata(NamedTuple):
         return cls(
             tuple(_parse_owner_reference(each) for each in references if each["kind"] != "Node"),
             tuple((key, labels[key]) for key in _JOB_LABELS if key in labels),
-            is_daemon_or_mirror_pod({"metadata": metadata}),
+            is_daemon_or_mirror_pod(metadata),
         )
 
     def parent_by_labels(self, owner: OwnerRef) -> OwnerRef | None:
@@ -145,18 +145,11 @@ def normalize_kind(text: str) -> str:
     return "vcjob" if word == "job" and group.endswith("volcano.sh") else word
 
 
-def is_daemon_set(api_version: str, kind: str) -> bool:
-    return (api_version, kind) == ("apps/v1", "DaemonSet")
-
-
-def is_daemon_or_mirror_pod(manifest: Mapping[str, Any]) -> bool:
+def is_daemon_or_mirror_pod(metadata: Mapping[str, Any]) -> bool:
     """Return True for a DaemonSet Pod or a mirror Pod (recorded ones are recognized by a Node owner)."""
-    metadata = manifest["metadata"]
-    owner = controller_reference(metadata) or {}
-    is_daemon = is_daemon_set(owner.get("apiVersion", "apps/v1"), owner.get("kind", ""))
-    return (
-        is_daemon or owner.get("kind") == "Node" or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
-    )
+    owners = metadata.get("ownerReferences") or ()
+    is_owned_per_node = any(each.get("kind") in PER_NODE_KINDS for each in owners)
+    return is_owned_per_node or MIRROR in (metadata.get("annotations") or {})
 
 
 def controller_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:

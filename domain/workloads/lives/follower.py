@@ -17,6 +17,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod
 from ganger.domain.state.stored_manifests import ObservedStatus, parse_time_or, read_status
+from ganger.domain.workloads.jobs.lasting_kinds import PER_NODE_KINDS
 from ganger.domain.workloads.jobs.owners import REVISION_HASH, TEMPLATE_HASH
 from ganger.domain.workloads.lives.node_trouble import (
     NO_TROUBLE,
@@ -29,7 +30,6 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kubelet import ContainerReport, container_reports
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
-_DAEMON_OWNERS: Final = ("DaemonSet", "Node")
 _NO_TIMES: Final = ev.PodTimes()
 _STALE_CONDITION_US: Final = 120 * SECOND
 """After this time, Kubernetes withdraws the condition DisruptionTarget of a Pod that is not deleted."""
@@ -445,7 +445,7 @@ _RULES: Final[Mapping[type, Callable[[PodFollower, Any], PodLife | None]]] = {
 
 def set_owner(life: PodLife, kind: str, name: str) -> None:
     life.owner = name
-    life.is_daemon = kind in _DAEMON_OWNERS
+    life.is_daemon = kind in PER_NODE_KINDS
     life.is_owned_by_pod = kind == "Pod"
 
 

@@ -17,10 +17,10 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.lives.pod_life import PodLife
-from ganger.history.wait import DAEMON_SET
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission
@@ -207,9 +207,7 @@ def _uses_by_owner(
     found = cluster.manifests_at({own_manifest, *(manifests[job] for job in jobs)})
     own = owning_job_of(found[own_manifest]["metadata"])
     owners = {job: owning_job_of(found[manifests[job]]["metadata"]) or job for job in jobs}
-    others = {
-        job: owner for job, owner in owners.items() if owner != own and not owner.startswith(DAEMON_SET)
-    }
+    others = {job: owner for job, owner in owners.items() if owner != own and not is_daemon_set(owner)}
     of_others = (each for each in uses if each.job in others)
     named = [
         each if others[each.job] == each.job else replace(each, job=others[each.job], uid="")

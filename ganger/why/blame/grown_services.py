@@ -17,6 +17,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.domain.workloads.jobs.lasting_kinds import DAEMON_SET
 from ganger.domain.workloads.jobs.registry import READERS, readers_in
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
 from ganger.why.blame.larger_pods import Resize, differ_from_templates, enlargements_of, template_resizes
@@ -180,7 +181,7 @@ def _growths_of_object(week: RecentVersions, versions: Sequence[Version]) -> lis
 
 
 def _changes_by_pods(week: RecentVersions, service: Ref, lives: Sequence[DatedPod]) -> Iterator[Change]:
-    if service.kind == "DaemonSet":
+    if service.kind == DAEMON_SET:
         _date_by_node(week, lives)
     else:
         _date_by_count(lives)

@@ -17,6 +17,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.lasting_kinds import DAEMON_SET
 from ganger.domain.workloads.jobs.owners import REVISION_HASH, TEMPLATE_HASH
 from ganger.history.recent_versions import Version
 from ganger.why.blame.service_pods import KINDS_WITH_ONE_ROLE, OLD, WATCH_LAG_US, DatedPod, Moment
@@ -160,7 +161,7 @@ def _replaced_pods(old: _Revision, new: _Revision) -> list[DatedPod]:
 
 def _made_pods(service: Ref, new: _Revision, count: int) -> list[DatedPod]:
     """Return the Pods that the rollout itself has created. Later Pods come from drains or from scaling."""
-    if service.kind == "DaemonSet":
+    if service.kind == DAEMON_SET:
         return list({each.node: each for each in reversed(new.pods)}.values())
     return new.pods[:count]
 
@@ -185,7 +186,7 @@ def _changed_fields(service: Ref, old: _Revision, new: _Revision) -> tuple[Field
 
 
 def _comes_from_template(service: Ref, field: FieldChange) -> bool:
-    if service.kind == "DaemonSet" and "nodeAffinity" in field.path:
+    if service.kind == DAEMON_SET and "nodeAffinity" in field.path:
         return False  # it names the Pod's node
     is_compared = field.path[0] == "spec" or field.path[:2] == ("metadata", "labels")
     return is_compared and _UNCOMPARED.isdisjoint(field.path)
@@ -213,7 +214,7 @@ def _surplus(
     service: Ref, old: Sequence[DatedPod], new: Sequence[Pod], wanted: int | None
 ) -> tuple[str, ...]:
     """Return the keys of the `new` Pods that the service does not need beside the `old` Pods that stay."""
-    if service.kind == "DaemonSet":
+    if service.kind == DAEMON_SET:
         served = {each.node for each in old}
         return tuple(pod.key for pod in new if pod.node in served)
     if wanted is None:
@@ -225,7 +226,7 @@ def _moves(
     service: Ref, replaced: Iterable[DatedPod], made: Iterable[DatedPod], present: Iterable[DatedPod]
 ) -> Iterator[tuple[str, str]]:
     """Pair the key of each Pod on a node that the rollout has taken with a node that it has left."""
-    if service.kind == "DaemonSet":
+    if service.kind == DAEMON_SET:
         return
     before = Counter(each.node for each in replaced if each.node and not each.pod)
     after = Counter(each.node for each in made if each.node)

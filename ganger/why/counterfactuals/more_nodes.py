@@ -26,7 +26,6 @@ from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
 from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.why.counterfactuals.extra_nodes import explain_extra_nodes
 from ganger.why.counterfactuals.node_labels import labels_selected_by
@@ -272,7 +271,7 @@ def _do_daemon_sets_take_ports(context: SearchContext, model: str) -> bool:
 
 def _daemon_pods_on(context: SearchContext, node: str) -> list[Pod]:
     pods = (pod for pod in context.pods_by_node.get(node, ()) if not ends_by_itself(context.state, pod))
-    bound = daemon_pods_among(pods, OwnerLookup(context.manifests_at, {}))
+    bound = daemon_pods_among(pods, context.makers)
     return [*bound, *context.state.daemons.nominated.get(node, ())]
 
 

@@ -10,17 +10,9 @@ from typing import Final
 from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, counts_for_spread, term_selects_peer
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.registry import READERS, kind_names
+from ganger.domain.workloads.jobs.lasting_kinds import is_endless
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
-
-_PER_NODE_OWNERS: Final = ("DaemonSet", "Node")
-"""The owners of Pods that come back on the same node. A static Pod is owned by its Node."""
-
-SERVICE_OWNERS: Final = {
-    "ReplicationController",
-    *kind_names(each for each in READERS if each.replaces_succeeded),
-}
-"""The owners of Pods that serve others: operators, webhooks, databases, the head of a cluster."""
 
 HIGHEST_USER_PRIORITY: Final = 1_000_000_000
 """Source: Kubernetes, HighestUserDefinablePriority."""
@@ -33,9 +25,14 @@ class ProtectedPods:
     """
 
     def __init__(
-        self, state: State, waiting: Iterable[Pod], workload_of: Callable[[Pod], str | None]
+        self,
+        state: State,
+        waiting: Iterable[Pod],
+        makers: OwnerLookup,
+        workload_of: Callable[[Pod], str | None],
     ) -> None:
         self._state, self._workload_of = state, workload_of
+        self._makers = makers
         self._waiting = list({(pod.group, pod.spec): pod for pod in waiting}.values())
         self._workloads = set(filter(None, map(workload_of, self._waiting)))
         self._claims = WaitingClaims(state, self._waiting)
@@ -52,13 +49,15 @@ class ProtectedPods:
         first = pods[0]
         if (first.namespace, first.labels) in self._daemons or any(map(self._may_be_needed, pods)):
             return True
-        made_by = self._workload_of(first)
-        kind = _workload_kind(made_by)
-        if kind in _PER_NODE_OWNERS and first.labels:
-            self._daemons.add((first.namespace, first.labels))
-        if kind in _PER_NODE_OWNERS or made_by in self._workloads:
+        if self._makers.owners_of(first).belongs_to_node:
+            if first.labels:
+                self._daemons.add((first.namespace, first.labels))
             return True
-        return kind in SERVICE_OWNERS and not (are_idle or self._pods_use_needed_devices(pods))
+        made_by = self._workload_of(first)
+        if made_by in self._workloads:
+            return True
+        serves_others = made_by is not None and is_endless(made_by)
+        return serves_others and not (are_idle or self._pods_use_needed_devices(pods))
 
     def _pods_use_needed_devices(self, pods: Sequence[Pod]) -> bool:
         requested = (pod.spec.shape.requested(name) for pod in pods for name in self._devices)
@@ -70,10 +69,6 @@ class ProtectedPods:
             for pod in self._waiting
         )
         return is_tied or other.subject in self._workloads or is_system_pod(other)
-
-
-def _workload_kind(workload: str | None) -> str:
-    return (workload or "").partition("/")[0].partition(".")[0]
 
 
 def _has_affinity_link(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:

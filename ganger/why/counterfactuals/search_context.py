@@ -19,7 +19,7 @@ from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
@@ -49,7 +49,7 @@ class SearchContext:
     state: State
     entity: Entity
     stored: Callable[[str, str], Manifest]
-    manifests_at: ManifestsAt
+    makers: OwnerLookup
     workload_of: Callable[[Pod], str | None]
     job_of: Callable[[Pod], OtherJob]
     imposed: Collection[tuple[str, str]] = ()
@@ -94,7 +94,7 @@ class SearchContext:
 
     def healthy_nodes_among(self, nodes: Sequence[str]) -> list[str]:
         """Return those of `nodes` that have no bad condition, in their order."""
-        faulty = bad_conditions_by_node(self.state, self.manifests_at, nodes)
+        faulty = bad_conditions_by_node(self.state, self.makers.manifests_at, nodes)
         return [node for node in nodes if node not in faulty]
 
     @cached_property
@@ -131,7 +131,7 @@ class SearchContext:
 
     @cached_property
     def _protected(self) -> ProtectedPods:
-        return ProtectedPods(self.state, self.waiting_pods, self.workload_of)
+        return ProtectedPods(self.state, self.waiting_pods, self.makers, self.workload_of)
 
     def may_delete(self, pod: Pod) -> bool:
         """Whether `pod` is of another job, not terminating, and not needed by this job or the cluster."""

@@ -15,16 +15,15 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
+from ganger.domain.workloads.jobs.lasting_kinds import is_endless
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.jobs.readers.batch import CronJobReader
-from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.job_subjects import pods_named_after
 from ganger.history.lives import log_subject_of_job
 from ganger.history.recent_versions import WEEK_US
 from ganger.report.job_index import JOB_CREATOR_KINDS
 from ganger.report.rows import JobRow
-from ganger.report.tracked_pods import SERVICE_PREFIXES
 from ganger.store.chain import StoredEvent
 from ganger.why.blame.series import series_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -49,7 +48,6 @@ _PROGRAM: Final = re.compile(rb'"image":"(?:[^"@]*/)?([^"/:@]+)')
 _PAGE: Final = 200
 _PROMPT_US: Final = 10 * SECOND
 _TYPES_WITH_OBJECTS: Final = ("Added", "GroupUpdated", "Deleted", "ObjectObserved", "ObjectGone")
-_OTHER_SERVICES: Final = ("DaemonSet", "Node", "RayService", "ReplicaSet", "ReplicationController")
 
 
 class PastJob(NamedTuple):
@@ -222,8 +220,11 @@ def _runs_by_series(
     by_name: dict[Ref, list[JobRow]] = defaultdict(list)
     for row in sorted(rows, key=_order_of):
         ref = row.ref
-        is_service = row.kind in _OTHER_SERVICES or ref.subject.startswith(SERVICE_PREFIXES)
-        if not is_service and first_position_of(row) <= case.state.position and sees(ref.subject):
+        if (
+            not is_endless(ref.subject)
+            and first_position_of(row) <= case.state.position
+            and sees(ref.subject)
+        ):
             by_name[ref].append(row)
     last_runs = [_last_start_among(case, runs) or runs[-1] for runs in by_name.values()]
     last_runs.sort(key=first_position_of)
@@ -258,8 +259,6 @@ class _Histories:
         for row, objects, named in runs:
             ref = row.ref
             series = _series_or_creator_of(ref, objects)
-            if objects and self._never_ends(objects[0].kind):
-                continue
             fates = []
             for subject in named:
                 history = further.get(subject, [])
@@ -306,10 +305,6 @@ class _Histories:
             history = histories.get(log_subject_of_job(row.ref), ())
             events[row.id] = [each for each in history if each.position > after]
         return events
-
-    def _never_ends(self, kind: str) -> bool:
-        reader = readers_in(self._case.state)[kind]
-        return reader.is_service or reader.ends is False
 
     def _objects_of(self, row: JobRow, events: Sequence[ev.Event]) -> list[RunObject]:
         ref = row.ref

@@ -15,7 +15,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
@@ -158,10 +158,10 @@ def search_changes_on(
         )
         return dict(as_admission_object(record, trial.manifest_at(record.manifest)))
 
+    makers = OwnerLookup(trial.manifests_at, {})
+
     def workload_of(pod: Pod) -> str | None:
-        return (
-            f"{kind}/{key}" if pod.key in job else owning_job_of(trial.manifest_at(pod.manifest)["metadata"])
-        )
+        return f"{kind}/{key}" if pod.key in job else makers.owners_of(pod).job_subject(pod.namespace)
 
     if (entity := waiting_entity(state, kind, key)) is None:
         return HelpfulChanges()
@@ -193,7 +193,7 @@ def search_changes_on(
                 state,
                 entity,
                 stored_manifest,
-                trial.manifests_at,
+                makers,
                 workload_of,
                 job_of,
                 imposed,

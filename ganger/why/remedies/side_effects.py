@@ -11,6 +11,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
@@ -90,8 +91,9 @@ def _protected_pods(case: Case) -> ProtectedPods:
     from ganger.why.case.planned_pods import plan_job_with_all_pods
 
     plan = plan_job_with_all_pods(case)
+    makers = OwnerLookup(plan.trial.manifests_at, {})
     return ProtectedPods(
-        case.state, plan.pods, lambda pod: owning_job_of(plan.trial.manifest_at(pod.manifest)["metadata"])
+        case.state, plan.pods, makers, lambda pod: makers.owners_of(pod).job_subject(pod.namespace)
     )
 
 

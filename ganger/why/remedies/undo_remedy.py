@@ -25,6 +25,7 @@ from ganger.domain.kube.taints import (
     parse_taint,
 )
 from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.workloads.jobs.lasting_kinds import PER_NODE_KINDS
 from ganger.domain.workloads.kind_traits import traits_of
 from ganger.why.blame.last_run import job_undo_edits
 from ganger.why.blame.old_pods import restoring_edits, rollouts_among
@@ -294,7 +295,7 @@ def _users_of_reassigned_nodes(case: Case, parts: Iterable[Remedy]) -> tuple[Ref
     own = {pod.key for pod in case.job.pods}
     pods = (pod for pod in case.state.bound_pods() if f"Node/{pod.node}" in nodes and pod.key not in own)
     jobs = dict.fromkeys(running_job_of(case, pod) for pod in pods)
-    return tuple(job for job in jobs if job.kind not in ("DaemonSet", "Node"))
+    return tuple(job for job in jobs if job.kind not in PER_NODE_KINDS)
 
 
 # Other objects, services, and the job itself

@@ -46,6 +46,8 @@ def stops_another(holder, requests, **spec):
         pytest.param("ray.io/v1 RayCluster shared", {}, CPU, False, id="the head of a cluster"),
         pytest.param("apps/v1 ReplicaSet model", {}, DEVICE, True, id="a Deployment with the device"),
         pytest.param("apps/v1 DaemonSet agent", {}, DEVICE, False, id="a DaemonSet"),
+        pytest.param("example.com/v1 DaemonSet agent", {}, DEVICE, False, id="an operator's DaemonSet"),
+        pytest.param("v1 Node a", {}, DEVICE, False, id="a static Pod"),
         pytest.param(None, {"namespace": "kube-system"}, DEVICE, False, id="in kube-system"),
         pytest.param(None, {"namespace": "gpu-operator"}, DEVICE, False, id="of an operator"),
         pytest.param(None, {"priority": 2_000_000_000}, DEVICE, False, id="critical"),
@@ -53,6 +55,12 @@ def stops_another(holder, requests, **spec):
 )
 def test_no_remedy_stops_system_pods_or_cpu_only_services(owner, fields, requests, may_stop):
     assert stops_another(pod("holder", requests, owner, nodeName="a", **fields), requests) is may_stop
+
+
+def test_no_remedy_stops_a_cpu_only_service_that_only_a_label_names():
+    holder = pod("holder", CPU, "apps/v1 StatefulSet router", nodeName="a")
+    holder["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/name"] = "router"
+    assert not stops_another(holder, CPU)
 
 
 @pytest.mark.slow(one_in=3)

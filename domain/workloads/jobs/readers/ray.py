@@ -229,6 +229,7 @@ class RayServiceReader(GeneralReader):
     """Reads a RayService. Until its RayCluster exists, its Pods come from `rayClusterConfig`."""
 
     name_label = _ORIGIN
+    is_service = True
     is_managed_by_kueue = True
 
     def __init__(self) -> None:

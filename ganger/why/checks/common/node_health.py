@@ -13,6 +13,7 @@ from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters import kubelet
@@ -106,8 +107,7 @@ def _pods_named_like_drivers(state: State) -> list[Pod]:
 
 
 def is_daemon_set_pod(case: Case, pod: Pod) -> bool:
-    owners = case.manifests_at([pod.manifest])[pod.manifest]["metadata"].get("ownerReferences") or ()
-    return any(each.get("kind") == "DaemonSet" for each in owners)
+    return is_daemon_set(case.makers.owners_of(pod).job_subject(pod.namespace) or "")
 
 
 def _node_conditions(case: Case, node: str) -> Sequence[Mapping[str, Any]]:
