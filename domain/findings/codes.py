@@ -20,24 +20,34 @@ class Trait(enum.Enum):
     """A container of the job fails."""
     DEADLOCK = enum.auto()
     """Jobs hold what the others need."""
+    EXPLAINS_SHORTAGE = enum.auto()
+    """It says why no node has a resource free, so the shortage of that resource ends with it."""
     FAILURE = enum.auto()
     """The job or a part of it has failed. Its Pods may have started well, and be gone."""
     FAULT_OF_NODE = enum.auto()
     """The node of a Pod has failed, through no fault of the job."""
+    FAULT_OF_TEMPLATE = enum.auto()
+    """No valid Pod follows from the job's template, so its room cannot be counted."""
     GATE = enum.auto()
     """The scheduler does not try the Pods, although it may have refused them before."""
     HIDES_START = enum.auto()
     """The source does not show whether the job has started."""
+    IDLE = enum.auto()
+    """The job does not try to start, so it is neither waiting nor stuck."""
     LACKS_ROOM_BEFORE_NODES = enum.auto()
     """More quota or more nodes can lift it, although it comes before the scheduling stage."""
     LIFTED_BY_NEW_NODES = enum.auto()
     """A scheduler refuses the Pods, and a new node can take them."""
     MAKES_NODES_USELESS = enum.auto()
     """The job's pending Pods would do no work on a node."""
+    MAY_NEED_EXTENDER = enum.auto()
+    """No node offers what the Pods request, but a scheduler extender may provide it."""
     NOT_LIFTED_BY_ROOM = enum.auto()
     """More room does not lift it, although a copy of the cluster would then start the job."""
     OF_AUTOSCALER = enum.auto()
     """An autoscaler adds nodes for the job, or refuses to."""
+    OF_CLAIMS = enum.auto()
+    """The Pods cannot get their volumes or devices."""
     OF_GANG_QUEUE = enum.auto()
     """A Queue of Volcano or KAI refuses the job, before the room on the nodes matters."""
     ONLY_DELAYS = enum.auto()
@@ -52,6 +62,8 @@ class Trait(enum.Enum):
     """Nodes get room for the job without the end of another job."""
     RUNS_ELSEWHERE = enum.auto()
     """Another controller or cluster runs the job."""
+    SEEMS_TO_FIT = enum.auto()
+    """Another program has refused the job, but ganger finds room or quota for it."""
     SUGGESTS_A_RUN = enum.auto()
     """The job may have run, although no stop is known."""
 
@@ -73,19 +85,21 @@ class Code:
     """The stable codes of findings in the JSON output, each of the form `stage.cause`."""
 
     CONTROLLER_BETWEEN_RUNS: Final = "controller.betweenRuns"
-    CONTROLLER_CHILD_FAILED: Final = _declare("controller.childFailed", Trait.FAILURE, Trait.SUGGESTS_A_RUN)
+    CONTROLLER_CHILD_FAILED: Final = _declare(
+        "controller.childFailed", Trait.FAILURE, Trait.IDLE, Trait.SUGGESTS_A_RUN
+    )
     CONTROLLER_CHECK_FAILED: Final = "controller.checkFailed"
     CONTROLLER_CIRCLE: Final = "controller.circle"
-    CONTROLLER_DEADLINE_EXCEEDED: Final = "controller.deadlineExceeded"
-    CONTROLLER_DELETED: Final = "controller.deleted"
-    CONTROLLER_FAILED: Final = _declare("controller.failed", Trait.FAILURE)
+    CONTROLLER_DEADLINE_EXCEEDED: Final = _declare("controller.deadlineExceeded", Trait.IDLE)
+    CONTROLLER_DELETED: Final = _declare("controller.deleted", Trait.IDLE)
+    CONTROLLER_FAILED: Final = _declare("controller.failed", Trait.FAILURE, Trait.IDLE)
     CONTROLLER_JOB_LOST: Final = _declare(
-        "controller.jobLost", Trait.MAKES_NODES_USELESS, Trait.SUGGESTS_A_RUN
+        "controller.jobLost", Trait.IDLE, Trait.MAKES_NODES_USELESS, Trait.SUGGESTS_A_RUN
     )
     CONTROLLER_MANAGED_ELSEWHERE: Final = _declare("controller.managedElsewhere", Trait.RUNS_ELSEWHERE)
     CONTROLLER_MISSED_RUNS: Final = "controller.missedRuns"
-    CONTROLLER_NEVER_DUE: Final = "controller.neverDue"
-    CONTROLLER_NO_JOB_YET: Final = "controller.noJobYet"
+    CONTROLLER_NEVER_DUE: Final = _declare("controller.neverDue", Trait.IDLE)
+    CONTROLLER_NO_JOB_YET: Final = _declare("controller.noJobYet", Trait.IDLE)
     CONTROLLER_NO_PODS: Final = _declare("controller.noPods", Trait.HIDES_START, Trait.RESTS_ON_ABSENT_PODS)
     CONTROLLER_NO_STATUS: Final = _declare("controller.noStatus", Trait.RESTS_ON_ABSENT_PODS)
     CONTROLLER_NOT_READY: Final = _declare("controller.notReady", Trait.AWAITS_PROGRAM)
@@ -98,10 +112,10 @@ class Code:
     )
     CONTROLLER_PODS_NOT_READ: Final = _declare("controller.podsNotRead", Trait.HIDES_START, Trait.PARTLY_READ)
     CONTROLLER_RESTARTS: Final = _declare("controller.restarts", Trait.AWAITS_NEXT_TRY, Trait.SUGGESTS_A_RUN)
-    CONTROLLER_SCALED_TO_ZERO: Final = "controller.scaledToZero"
+    CONTROLLER_SCALED_TO_ZERO: Final = _declare("controller.scaledToZero", Trait.IDLE)
     CONTROLLER_SCHEDULE_UNKNOWN: Final = "controller.scheduleUnknown"
     CONTROLLER_STRAY_PODS: Final = _declare("controller.strayPods", Trait.MAKES_NODES_USELESS)
-    CONTROLLER_SUSPENDED: Final = "controller.suspended"
+    CONTROLLER_SUSPENDED: Final = _declare("controller.suspended", Trait.IDLE)
     CONTROLLER_WAITS: Final = _declare("controller.waits", Trait.AWAITS_NEXT_TRY, Trait.AWAITS_PROGRAM)
     CONTROLLER_WARNS: Final = _declare("controller.warns", Trait.AWAITS_PROGRAM, Trait.RESTS_ON_ABSENT_PODS)
 
@@ -113,9 +127,9 @@ class Code:
         "queue.borrowingBlocked", Trait.BEHIND_OTHERS, Trait.LACKS_ROOM_BEFORE_NODES
     )
     QUEUE_CONTROLLER_DOWN: Final = "queue.controllerDown"
-    QUEUE_DEACTIVATED: Final = "queue.deactivated"
-    QUEUE_FINISHED: Final = _declare("queue.finished", Trait.SUGGESTS_A_RUN)
-    QUEUE_HAS_QUOTA: Final = "queue.hasQuota"
+    QUEUE_DEACTIVATED: Final = _declare("queue.deactivated", Trait.IDLE)
+    QUEUE_FINISHED: Final = _declare("queue.finished", Trait.IDLE, Trait.SUGGESTS_A_RUN)
+    QUEUE_HAS_QUOTA: Final = _declare("queue.hasQuota", Trait.SEEMS_TO_FIT)
     QUEUE_NO_FLAVOR: Final = "queue.noFlavor"
     QUEUE_NO_RECLAIM: Final = "queue.noReclaim"
     QUEUE_NOT_JUDGED: Final = "queue.notJudged"
@@ -128,8 +142,8 @@ class Code:
     QUEUE_UNUSABLE: Final = _declare("queue.unusable", Trait.OF_GANG_QUEUE)
 
     CREATION_DEADLOCK: Final = _declare("creation.deadlock", Trait.DEADLOCK)
-    CREATION_INVALID_TEMPLATE: Final = "creation.invalidTemplate"
-    CREATION_LIMIT_RANGE: Final = "creation.limitRange"
+    CREATION_INVALID_TEMPLATE: Final = _declare("creation.invalidTemplate", Trait.FAULT_OF_TEMPLATE)
+    CREATION_LIMIT_RANGE: Final = _declare("creation.limitRange", Trait.FAULT_OF_TEMPLATE)
     CREATION_POD_SECURITY: Final = "creation.podSecurity"
     CREATION_POLICY_DENIED: Final = "creation.policyDenied"
     CREATION_PRIORITY_CLASS_MISSING: Final = "creation.priorityClassMissing"
@@ -144,10 +158,12 @@ class Code:
 
     SCHEDULING_AFFINITY: Final = _declare("scheduling.affinity", Trait.LIFTED_BY_NEW_NODES)
     SCHEDULING_CORDONS: Final = _declare("scheduling.cordons", Trait.LIFTED_BY_NEW_NODES)
-    SCHEDULING_DEADLOCK: Final = _declare("scheduling.deadlock", Trait.DEADLOCK)
+    SCHEDULING_DEADLOCK: Final = _declare("scheduling.deadlock", Trait.DEADLOCK, Trait.EXPLAINS_SHORTAGE)
+    SCHEDULING_DEVICE_PLUGIN_GONE: Final = _declare("scheduling.devicePluginGone", Trait.EXPLAINS_SHORTAGE)
+    SCHEDULING_DEVICES_UNHEALTHY: Final = _declare("scheduling.devicesUnhealthy", Trait.EXPLAINS_SHORTAGE)
     SCHEDULING_ERROR: Final = "scheduling.error"
     SCHEDULING_FITS: Final = _declare("scheduling.fits", Trait.AWAITS_PROGRAM)
-    SCHEDULING_FITS_NOW: Final = "scheduling.fitsNow"
+    SCHEDULING_FITS_NOW: Final = _declare("scheduling.fitsNow", Trait.SEEMS_TO_FIT)
     SCHEDULING_GATES: Final = _declare("scheduling.gates", Trait.GATE)
     SCHEDULING_EVICTED: Final = "scheduling.evicted"
     SCHEDULING_HELD_FOR_ANOTHER: Final = "scheduling.heldForAnother"
@@ -158,7 +174,9 @@ class Code:
     SCHEDULING_MISSING_CLAIM: Final = "scheduling.missingClaim"
     SCHEDULING_MISSING_GROUP: Final = _declare("scheduling.missingGroup", Trait.GATE)
     SCHEDULING_NEEDED_MEMBER: Final = _declare("scheduling.neededMember", Trait.NOT_LIFTED_BY_ROOM)
-    SCHEDULING_NO_SCALE_UP: Final = _declare("scheduling.noScaleUp", Trait.OF_AUTOSCALER)
+    SCHEDULING_NO_SCALE_UP: Final = _declare(
+        "scheduling.noScaleUp", Trait.MAY_NEED_EXTENDER, Trait.OF_AUTOSCALER
+    )
     SCHEDULING_NO_SCHEDULER: Final = "scheduling.noScheduler"
     SCHEDULING_NODE_AVOIDED: Final = "scheduling.nodeAvoided"
     SCHEDULING_NODE_COMING: Final = _declare(
@@ -171,9 +189,13 @@ class Code:
     SCHEDULING_PREEMPTION: Final = _declare("scheduling.preemption", Trait.PREEMPTS)
     SCHEDULING_PREEMPTION_PAUSED: Final = _declare("scheduling.preemptionPaused", Trait.ONLY_DELAYS)
     SCHEDULING_REPORTED: Final = "scheduling.reported"
-    SCHEDULING_RESOURCE_ABSENT: Final = _declare("scheduling.resourceAbsent", Trait.LIFTED_BY_NEW_NODES)
-    SCHEDULING_RESOURCE_CLAIMS: Final = "scheduling.resourceClaims"
-    SCHEDULING_RESOURCE_MISSPELT: Final = "scheduling.resourceMisspelt"
+    SCHEDULING_RESOURCE_ABSENT: Final = _declare(
+        "scheduling.resourceAbsent", Trait.EXPLAINS_SHORTAGE, Trait.LIFTED_BY_NEW_NODES
+    )
+    SCHEDULING_RESOURCE_CLAIMS: Final = _declare("scheduling.resourceClaims", Trait.OF_CLAIMS)
+    SCHEDULING_RESOURCE_MISSPELT: Final = _declare(
+        "scheduling.resourceMisspelt", Trait.EXPLAINS_SHORTAGE, Trait.MAY_NEED_EXTENDER
+    )
     SCHEDULING_RESOURCES: Final = _declare("scheduling.resources", Trait.LIFTED_BY_NEW_NODES)
     SCHEDULING_ROLLOUT: Final = _declare("scheduling.rollout", Trait.ROOM_IS_COMING)
     SCHEDULING_ROOM: Final = "scheduling.room"
@@ -182,7 +204,7 @@ class Code:
     SCHEDULING_SHARED_DISK: Final = _declare("scheduling.sharedDisk", Trait.NOT_LIFTED_BY_ROOM)
     SCHEDULING_TAINTS: Final = _declare("scheduling.taints", Trait.LIFTED_BY_NEW_NODES)
     SCHEDULING_TOPOLOGY: Final = _declare("scheduling.topology", Trait.LIFTED_BY_NEW_NODES)
-    SCHEDULING_VOLUMES: Final = "scheduling.volumes"
+    SCHEDULING_VOLUMES: Final = _declare("scheduling.volumes", Trait.OF_CLAIMS)
     SCHEDULING_WOULD_NOT_BIND: Final = _declare("scheduling.wouldNotBind", Trait.NOT_LIFTED_BY_ROOM)
 
     BINDING_WAITS_FOR_BINDER: Final = "binding.waitsForBinder"

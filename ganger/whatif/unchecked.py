@@ -6,7 +6,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.admission.admit import UNKNOWN_FIELD
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.pod_shape import PodShape
@@ -38,7 +38,6 @@ from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 from ganger.worker.batch import RequestOutcome
 
 _OS_LABEL: Final = "kubernetes.io/os"
-_OF_UNKNOWN_RESOURCES: Final = (Code.SCHEDULING_NO_SCALE_UP, Code.SCHEDULING_RESOURCE_MISSPELT)
 
 
 def job_assumption_sentences(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
@@ -130,7 +129,7 @@ def may_fit_across_flavors(
 def adjust_for_extender(case: Case, findings: Sequence[Finding]) -> tuple[Sequence[Finding], str]:
     """Return updated findings, and a caveat if a scheduler extender may provide what the job lacks."""
     state, causes = case.state, [each for each in findings if each.needs_change]
-    are_lacks = (is_lack_of_nodes(one) or one.code in _OF_UNKNOWN_RESOURCES for one in causes)
+    are_lacks = (is_lack_of_nodes(one) or one.has(Trait.MAY_NEED_EXTENDER) for one in causes)
     if state.observed is None or not causes or not all(are_lacks):
         return findings, ""
     pods = [pod for each in unplaced_pods(case) for pod in each.pods]

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from ganger.audit.rejection_items import RejectionCause
 from ganger.audit.story.past_job import PastCases
 from ganger.audit.story.steps import key_of_cause
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Trait, codes_with
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.headline import main_detail_of
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
@@ -108,10 +108,7 @@ class PastGangs:
     def examine(self, rejection: LoggedRejection) -> Examination:
         """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
         first = self._examine_once(self._cases, rejection, self._position_to_examine(rejection))
-        if rejection.attempt is not None or first.code not in (
-            Code.SCHEDULING_FITS_NOW,
-            Code.QUEUE_HAS_QUOTA,
-        ):
+        if rejection.attempt is not None or first.code not in codes_with(Trait.SEEMS_TO_FIT):
             return first
         position = rejection.while_standing(self._log.position_at(rejection.time_of_reasons + _BURST_US))
         later = self._examine_once(self._later_cases, rejection, max(position, first.position))

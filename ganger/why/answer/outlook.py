@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.quota_shortage import QuotaShortage
@@ -131,7 +131,7 @@ def _has_other_facts_later(today: Finding, later: Finding) -> bool:
     is_of_claims = any(
         each.kind in (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name) for each in later.objects
     )
-    is_of_claims = is_of_claims or later.code in (Code.SCHEDULING_VOLUMES, Code.SCHEDULING_RESOURCE_CLAIMS)
+    is_of_claims = is_of_claims or later.has(Trait.OF_CLAIMS)
     return is_of_claims and later.is_contention and not all(each in today.clauses for each in later.clauses)
 
 

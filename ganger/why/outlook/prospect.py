@@ -21,7 +21,7 @@ A small copy is tried first. It can only show that the job waits, and gives the 
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from itertools import count
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from ganger.advising.not_judged import UNREAD_PODS
 from ganger.domain.findings.codes import Code, Trait
@@ -53,22 +53,6 @@ from ganger.why.outlook.later_copies import (
     users_of_quota_alone,
 )
 from ganger.why.outlook.small_copy import small_copy_for
-
-_NOT_WAITING: Final = frozenset(
-    (
-        Code.CONTROLLER_CHILD_FAILED,
-        Code.CONTROLLER_DEADLINE_EXCEEDED,
-        Code.CONTROLLER_DELETED,
-        Code.CONTROLLER_FAILED,
-        Code.CONTROLLER_JOB_LOST,
-        Code.CONTROLLER_NO_JOB_YET,
-        Code.CONTROLLER_SCALED_TO_ZERO,
-        Code.CONTROLLER_SUSPENDED,
-        Code.CONTROLLER_NEVER_DUE,
-        Code.QUEUE_DEACTIVATED,
-        Code.QUEUE_FINISHED,
-    )
-)
 
 
 class Prospect(NamedTuple):
@@ -113,7 +97,7 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
     if main.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):
         main = next((each for each in findings if each.stage is Stage.STARTUP), main)
     has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
-    is_idle = has_ended or any(each.is_blocking and each.code in _NOT_WAITING for each in findings)
+    is_idle = has_ended or any(each.is_blocking and each.has(Trait.IDLE) for each in findings)
     if is_idle and main.code != Code.CONTROLLER_MISSED_RUNS:
         return Prospect(Outlook.IDLE)
     if main.status is Effect.WAITS or (main.is_contention and _is_under_way(main, findings)):

@@ -65,8 +65,8 @@ class MissingResourceCheck(Check):
     """
 
     codes = (
-        "scheduling.devicesUnhealthy",
-        "scheduling.devicePluginGone",
+        Code.SCHEDULING_DEVICES_UNHEALTHY,
+        Code.SCHEDULING_DEVICE_PLUGIN_GONE,
         Code.SCHEDULING_RESOURCE_MISSPELT,
         Code.SCHEDULING_RESOURCE_ABSENT,
     )
@@ -137,11 +137,13 @@ class MissingResourceCheck(Check):
             shape = pods[0].spec.shape
             offered = [name for name, (has, _) in totals.items() if has and not shape.requested(name)]
             lack = self._absent_resource_fault(case, resource, pods, offered)
-        if lack is not None and lack.code == self.codes[2]:
+        if lack is not None and lack.code == Code.SCHEDULING_RESOURCE_MISSPELT:
             return lack
         if provider := failing_driver_pod(case, resource, allocatable):
             none = f"no {'suitable ' if is_offered else ''}node has {resource}"
-            return _blame_failing_driver_pod(provider, _ResourceFault(self.codes[1], (none,), ()))
+            return _blame_failing_driver_pod(
+                provider, _ResourceFault(Code.SCHEDULING_DEVICE_PLUGIN_GONE, (none,), ())
+            )
         return lack
 
     def _unhealthy_devices_fault(
@@ -156,7 +158,7 @@ class MissingResourceCheck(Check):
             f"{number} of {capacity} {resource} {verb} unhealthy on {first_few(lost)}",
             f"{by_count(number, 'it counts', 'they count')} as capacity, but {verb} not allocatable",
         )
-        return _ResourceFault(self.codes[0], clauses, (remedy,))
+        return _ResourceFault(Code.SCHEDULING_DEVICES_UNHEALTHY, clauses, (remedy,))
 
     def _zero_capacity_fault(
         self, case: Case, resource: str, nodes: Sequence[str], *, is_offered: bool
@@ -172,7 +174,9 @@ class MissingResourceCheck(Check):
         if not labelled:
             remedy = f"add a node with {resource}, or check the device plugin if one has devices"
             clauses = none, "no label there indicates such devices"
-            return _ResourceFault(self.codes[3], clauses, untested_remedy(Fix.ADD_NODES, remedy))
+            return _ResourceFault(
+                Code.SCHEDULING_RESOURCE_ABSENT, clauses, untested_remedy(Fix.ADD_NODES, remedy)
+            )
         return self._device_plugin_fault(case, resource, labelled, none)
 
     def _device_plugin_fault(
@@ -185,14 +189,18 @@ class MissingResourceCheck(Check):
         ):
             remedy = f"request {first_few(others)}, or configure the device plugin to offer {resource}"
             clauses = none, f"the device plugin offers {first_few(others)} there"
-            return _ResourceFault(self.codes[3], clauses, untested_remedy(Fix.REPAIR_DEVICES, remedy))
+            return _ResourceFault(
+                Code.SCHEDULING_RESOURCE_ABSENT, clauses, untested_remedy(Fix.REPAIR_DEVICES, remedy)
+            )
         if (plugin := running_device_plugin_pod(case, resource, set(nodes))) is not None:
             runs = (
                 f"{tell}; ",
                 Ref.parse(plugin.subject),
                 " seems to be the device plugin: it runs, but offers none",
             )
-            return _ResourceFault(self.codes[1], (none, runs), (read_pod_log_remedy(plugin),))
+            return _ResourceFault(
+                Code.SCHEDULING_DEVICE_PLUGIN_GONE, (none, runs), (read_pod_log_remedy(plugin),)
+            )
         was_there = any(resource in facts(node).allocatable for node in nodes)
         verb = "restart" if was_there else "install"
         why = (
@@ -202,7 +210,9 @@ class MissingResourceCheck(Check):
         )
         remedy = f"{verb} the device plugin and check the driver on {first_few(nodes)}"
         return _ResourceFault(
-            self.codes[1], (none, f"{tell}, {why}"), untested_remedy(Fix.REPAIR_DEVICES, remedy)
+            Code.SCHEDULING_DEVICE_PLUGIN_GONE,
+            (none, f"{tell}, {why}"),
+            untested_remedy(Fix.REPAIR_DEVICES, remedy),
         )
 
     def _absent_resource_fault(
@@ -229,7 +239,9 @@ class MissingResourceCheck(Check):
                 rename_or_drop_resource,
             )
             return _ResourceFault(
-                self.codes[2], (absent, f"the nearest name that nodes have is {meant}"), (remedy,)
+                Code.SCHEDULING_RESOURCE_MISSPELT,
+                (absent, f"the nearest name that nodes have is {meant}"),
+                (remedy,),
             )
         install = untested_remedy(Fix.ADD_NODES, f"add nodes with {resource}, or install its device plugin")
         without = change_pod_spec_remedy(
@@ -243,9 +255,11 @@ class MissingResourceCheck(Check):
                 Fix.ADD_NODES, f"add nodes with {resource}, or configure the device plugin to offer it"
             )
             return _ResourceFault(
-                self.codes[3], (absent, f"nodes offer {first_few(others)}"), (*offer, without)
+                Code.SCHEDULING_RESOURCE_ABSENT,
+                (absent, f"nodes offer {first_few(others)}"),
+                (*offer, without),
             )
-        return _ResourceFault(self.codes[3], (absent,), (*install, without))
+        return _ResourceFault(Code.SCHEDULING_RESOURCE_ABSENT, (absent,), (*install, without))
 
 
 def _nodes_to_repair(

@@ -13,7 +13,7 @@ from ganger.advising.not_judged import (
 )
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait, codes_with
 from ganger.domain.findings.finding import Effect, Finding, Refusal
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
@@ -32,7 +32,6 @@ from ganger.why.trial.dry_run_scheduler import DryRunDecision
 if TYPE_CHECKING:
     from ganger.why.case.planned_pods import PlannedJob
 
-_WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE)
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
 
 
@@ -122,7 +121,8 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
     dry_run = dry_run_once_admitted(case) if is_gated else None
     opinion = dry_run.opinion if dry_run else _decide_plan(plan)
     if unknown := unknown_room_reason(case, opinion):
-        yield replace(_cannot_tell_finding(*unknown), ends_with=_WHY_NO_PODS if plan.reason else ())
+        causes = codes_with(Trait.FAULT_OF_TEMPLATE) if plan.reason else ()
+        yield replace(_cannot_tell_finding(*unknown), ends_with=causes)
     elif opinion is None:
         if shortage := total_shortage_of_gated_gang(case):
             yield _build_room_finding(status, "there is no room for it", (shortage,))

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind, VerdictKind
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Trait, codes_with
 from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Effect, Finding, Refusal, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -22,13 +22,6 @@ from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.shortage.record import find_shortage
 from ganger.why.explaining.analysis import Analysis, RootCause
 
-_WHY_NONE_IS_FREE: Final = (
-    Code.SCHEDULING_DEADLOCK,
-    "scheduling.devicesUnhealthy",
-    "scheduling.devicePluginGone",
-    Code.SCHEDULING_RESOURCE_MISSPELT,
-    Code.SCHEDULING_RESOURCE_ABSENT,
-)
 _COUNTED_CAUSES: Final = frozenset(
     (
         CauseKind.RESOURCES,
@@ -155,13 +148,14 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
             clauses = cause.remarks
     finding = replace(finding, clauses=(*clauses, *finding.clauses), refusal=refusal)
     if cause is not None:
+        lacks_room = shortage is not None or cause.kind is CauseKind.RESOURCES
         finding = replace(
             finding,
             objects=tuple(map(Ref.parse, cause.objects)),
             resource=cause.resource,
             absent=cause.absent,
             remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
-            ends_with=_WHY_NONE_IS_FREE if shortage or cause.kind is CauseKind.RESOURCES else (),
+            ends_with=codes_with(Trait.EXPLAINS_SHORTAGE) if lacks_room else (),
         )
     if shortage is None:
         return finding
