@@ -6,7 +6,7 @@ labels:
   - pairs: {app.kubernetes.io/name: ganger}
     includeSelectors: true
 images:
-  - {name: ganger, newTag: 0.6.0}
+  - {name: ganger, newTag: 0.7.0}
 resources:
   - ../base
   - scheduler.yaml
