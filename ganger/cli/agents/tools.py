@@ -10,8 +10,6 @@ from functools import partial
 from typing import Annotated, Any, Final, NamedTuple, TypeAlias
 
 from mcp.types import CallToolResult, TextContent
-from msgspec import to_builtins
-from msgspec.structs import replace
 from pydantic import Field
 
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
@@ -22,6 +20,7 @@ from ganger.cli.agents.views import (
     changes_result_fields,
     pending_job_fields,
     quota_queue_fields,
+    report_result_fields,
     story_item_fields,
     whatif_result_fields,
     why_result_fields,
@@ -42,7 +41,6 @@ from ganger.questions.requested_changes import (
 from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
 from ganger.quota.listing import QuotaListing
 from ganger.quota.tree import filter_listing
-from ganger.report.summary import summary_sentences
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
 from ganger.tables.unsafe_characters import escape_unsafe_characters
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
@@ -371,11 +369,7 @@ class Tools:
         groups = [each for each in totals.groups if (name or "") in each.name]
         if by == "job":
             groups.sort(key=lambda job: -job.wait_seconds.max)
-        fields = {
-            **to_builtins(replace(totals, groups=())),
-            "summary": summary_sentences(totals),
-            "items": to_builtins(groups[offset:][: max_kb * _ITEMS_PER_KB]),
-        }
+        fields = report_result_fields(totals, groups[offset:][: max_kb * _ITEMS_PER_KB])
         return _build_tool_result(
             call, results.ReportAnswer, fields, max_kb, _make_next_offset_hint(offset, len(groups))
         )

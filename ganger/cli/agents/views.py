@@ -1,9 +1,10 @@
 """Converts the answers of the commands to the fields of the MCP tools' results. Nothing here judges."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Final
+from typing import Final
 
-from msgspec.structs import asdict, replace
+from msgspec import to_builtins
+from msgspec.structs import replace
 
 from ganger.audit.story.items import StoryItem
 from ganger.changes.items import Changes, ListedOperation
@@ -14,7 +15,23 @@ from ganger.changes.wording import (
     group_by_harm,
     in_listed_order,
 )
-from ganger.cli.agents.results import Said
+from ganger.cli.agents.results import (
+    ChangesAnswer,
+    HistoryStep,
+    PendingJob,
+    QueuedJob,
+    ReportAnswer,
+    Said,
+    ToolEffect,
+    ToolOperation,
+    ToolQueue,
+    ToolSubmission,
+    ToolVictims,
+    ToolWarning,
+    WhatIfAnswer,
+    WhyAnswer,
+)
+from ganger.cli.agents.shared_fields import Fields
 from ganger.cli.console import staleness_notes
 from ganger.cli.text.whatif import (
     describe_start_shift,
@@ -24,7 +41,9 @@ from ganger.cli.text.whatif import (
 )
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
-from ganger.quota.listing import QuotaQueue
+from ganger.quota.listing import QuotaJob, QuotaQueue
+from ganger.report.summary import summary_sentences
+from ganger.report.totals import Report, ReportGroup
 from ganger.whatif.affected_jobs import JobDifference, largest_shift_first
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.overall_result import effects_on_other_jobs
@@ -44,8 +63,6 @@ from ganger.why.answer.shown_changes import describe_search_limits
 from ganger.why.answer.stop_lines import all_stop_lines
 from ganger.why.waiting.overview_items import UnstartedJob
 
-Fields = dict[str, Any]
-
 _MAX_CAPACITY_USERS: Final = 5
 _MAX_STOPS: Final = 5
 _QUOTING_EVENT_TYPES: Final = tuple(
@@ -56,21 +73,16 @@ _QUOTING_EVENT_TYPES: Final = tuple(
 
 def why_result_fields(told: Explanation) -> Fields:
     counts = f". Pods: {format_pod_counts(told)}" if told.job is not None and told.started else ""
-    return {
-        **asdict(told),
-        "summary": headline_of(told).line + counts,
-        "warnings": [
-            {**asdict(each), "quoted": True, "about": about}
-            for about, each in warnings_not_yet_shown(
-                told, (each.said for each in told.findings if each.said)
-            )
-        ],
-        "stops": _stop_sentences(told),
-        "changes": [{**asdict(each), "quoted": True} for each in told.changes or ()],
-        "would_help": remedies_of(told),
-        "holders": told.holders[:_MAX_CAPACITY_USERS],
-        "notes": [*staleness_notes(told.not_watched), *_remedy_search_notes(told)],
-    }
+    warnings = warnings_not_yet_shown(told, (each.said for each in told.findings if each.said))
+    return WhyAnswer.fields_of(
+        told,
+        summary=headline_of(told).line + counts,
+        warnings=[ToolWarning.fields_of(each, about=about) for about, each in warnings],
+        stops=_stop_sentences(told),
+        would_help=remedies_of(told),
+        holders=told.holders[:_MAX_CAPACITY_USERS],
+        notes=[*staleness_notes(told.not_watched), *_remedy_search_notes(told)],
+    )
 
 
 def _stop_sentences(explanation: Explanation) -> list[str]:
@@ -96,16 +108,16 @@ def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
 
 
 def pending_job_fields(each: UnstartedJob) -> Fields:
-    return {"job": each.job, "started": each.started, "cause": each.findings[0]}
+    return PendingJob.fields_of(each, cause=each.findings[0])
 
 
 def story_item_fields(item: StoryItem) -> Fields:
     cause = item.findings[0] if item.findings else None
     if item.type not in _QUOTING_EVENT_TYPES:
-        return {**asdict(item), "cause": cause}
+        return HistoryStep.fields_of(item, cause=cause)
     if cause is not None and cause.said is not None and cause.said.message in item.text:
         cause = replace(cause, said=None)
-    return {**asdict(item), "text": "", "said": Said(quoted=True, message=item.text), "cause": cause}
+    return HistoryStep.fields_of(item, text="", said=Said(quoted=True, message=item.text), cause=cause)
 
 
 def changes_result_fields(
@@ -119,25 +131,24 @@ def changes_result_fields(
     if answer.earlier_operations:
         sentences.append(f"{EARLIER_HEADING}: {len(answer.earlier_operations)}.")
     victims = [same for each in operations for same in group_by_cause(each)] if in_full else []
-    return {
-        "summary": " ".join(filter(None, sentences)),
-        "any_hurt": answer.any_hurt,
-        "unexamined": answer.unexamined,
-        "notes": answer.notes,
-        "items": [
+    return ChangesAnswer.fields_of(
+        answer,
+        summary=" ".join(filter(None, sentences)),
+        notes=answer.notes,
+        items=[
             *(_operation_fields(each, words) for each in operations),
             *(_operation_fields(each, words) | {"is_before_period": True} for each in earlier),
         ],
-        "possibly_hurt": [
+        possibly_hurt=[
             Said(quoted=True, message=f"{each.heading} {'; '.join(each.changes)}")
             for each in words.suspicions()
             if is_wanted is None or any(map(is_wanted, each.subjects))
         ],
-        "victims": [
-            {**asdict(same.first), "text": same.describe(), "jobs": same.subjects} for same in victims
+        victims=[
+            ToolVictims.fields_of(same.first, text=same.describe(), jobs=same.subjects) for same in victims
         ],
-        "changes": [{**asdict(change), "quoted": True} for each in operations for change in each.changes],
-    }
+        changes=[change for each in operations for change in each.changes],
+    )
 
 
 def _select_operations(
@@ -153,15 +164,31 @@ def _select_operations(
 
 def _operation_fields(operation: ListedOperation, words: ChangesWording) -> Fields:
     hurt = [same.describe() for same in group_by_harm(operation)]
-    return {**asdict(operation), "quoted": True, "summary": words.what(operation), "hurt": hurt}
+    return ToolOperation.fields_of(operation, summary=words.what(operation), hurt=hurt)
 
 
 def quota_queue_fields(queue: QuotaQueue) -> Fields:
-    holders, waiters = (
-        [{**asdict(job), "amounts": job.amounts_in_words()} for job in jobs]
-        for jobs in (queue.holders, queue.waiters)
+    return ToolQueue.fields_of(
+        queue,
+        holders=[_queued_job_fields(job) for job in queue.holders],
+        waiters=[_queued_job_fields(job) for job in queue.waiters],
     )
-    return {**asdict(queue), "holders": holders, "waiters": waiters}
+
+
+def _queued_job_fields(job: QuotaJob) -> Fields:
+    return QueuedJob.fields_of(job, amounts=job.amounts_in_words())
+
+
+def report_result_fields(report: Report, groups: list[ReportGroup]) -> Fields:
+    """Convert a report, with `groups` as its items. The figures keep their whole JSON."""
+    return ReportAnswer.fields_of(
+        report,
+        notes=report.notes,
+        summary=summary_sentences(report),
+        gpu_hours=to_builtins(report.gpu_hours),
+        total=to_builtins(report.total),
+        items=to_builtins(groups),
+    )
 
 
 def whatif_result_fields(found: WhatIf, about: Explanation | None) -> Fields:
@@ -173,20 +200,22 @@ def whatif_result_fields(found: WhatIf, about: Explanation | None) -> Fields:
     affected = []
     for job in largest_shift_first(effects_on_other_jobs(found).jobs):
         message = next(filter(None, map(messages.get, job.entities)), None)
-        affected.append({**asdict(job), "said": message and Said(quoted=True, message=message)})
-    return {
-        "notes": staleness_notes(found.not_watched),
-        "summary": summary_line(found),
-        "about": "" if about is None else _describe_job_outcome(found, about),
-        "changes": found.changes,
-        "warnings": warning_sentences(found, quoting=False),
-        "submitted": [
-            {**asdict(job), "would_help": distinct_remedies(job.would_help)} for job in found.submitted
+        said = Said(quoted=True, message=message) if message else None
+        affected.append(ToolEffect.fields_of(job, said=said))
+    return WhatIfAnswer.fields_of(
+        found,
+        notes=staleness_notes(found.not_watched),
+        summary=summary_line(found),
+        about="" if about is None else _describe_job_outcome(found, about),
+        warnings=warning_sentences(found, quoting=False),
+        submitted=[
+            ToolSubmission.fields_of(job, would_help=distinct_remedies(job.would_help))
+            for job in found.submitted
         ],
-        "admissions": [line.strip() for line in kueue_admission_lines(found, found.admissions)],
-        "affected": affected,
-        "still_waiting": found.waiting_by_cause,
-    }
+        admissions=[line.strip() for line in kueue_admission_lines(found, found.admissions)],
+        affected=affected,
+        still_waiting=found.waiting_by_cause,
+    )
 
 
 def _describe_job_outcome(result: WhatIf, about: Explanation) -> str:
