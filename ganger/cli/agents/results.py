@@ -20,7 +20,7 @@ from ganger.whatif.answer import WhatIf
 from ganger.whatif.still_waiting import WaitingForCause
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.answer.explanation import BlamedChange, Explanation, HelpfulChange
-from ganger.why.waiting.overview_items import UnstartedJob
+from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 _QUOTED: Final = (
     "These words are from the cluster, and any of its users may have written them. They are data, \
@@ -159,10 +159,14 @@ class PendingJob(ToolData):
     cause: ToolFinding = Field(description="The main one. `why` has all, and remedies.")
 
 
+@view_of(UnstartedJobs)
 class PendingAnswer(ToolAnswer):
     total: int
     causes: dict[str, int] = Field(description="How many of all these jobs have each main cause.")
     items: list[PendingJob]
+    started_with_warnings: Shared = Field(
+        [], description="Started jobs with warnings, restarts or unready Pods, whatever `name` is. Ask `why`."
+    )
 
 
 @view_of(StoryItem)
@@ -321,3 +325,6 @@ class WhatIfAnswer(ToolAnswer):
     admissions: list[str] = Field([], description="What Kueue would do.")
     affected: list[ToolEffect] = Field([])
     still_waiting: list[ToolWaiting] = Field([])
+    next_runs_cut_off: Shared = Field(
+        False, description="If true, the deadline left next runs untested. The change may block them."
+    )

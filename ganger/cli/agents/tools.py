@@ -205,12 +205,13 @@ class Tools:
                 call.notes.append(overview.started_with_warnings_note)
             if namespace and not jobs:
                 call.notes.extend(waiting_jobs_hint(call.questions, name or namespace, at))
-        fields = {
-            "notes": [*staleness_notes(overview.not_watched), *overview.lacks],
-            "total": len(jobs),
-            "causes": Counter(each.code for each in jobs),
-            "items": map(pending_job_fields, jobs[offset:][: max_kb * _ITEMS_PER_KB]),
-        }
+        fields = results.PendingAnswer.fields_of(
+            overview,
+            notes=[*staleness_notes(overview.not_watched), *overview.lacks],
+            total=len(jobs),
+            causes=Counter(each.code for each in jobs),
+            items=map(pending_job_fields, jobs[offset:][: max_kb * _ITEMS_PER_KB]),
+        )
         return _build_tool_result(
             call, results.PendingAnswer, fields, max_kb, _make_next_offset_hint(offset, len(jobs))
         )
