@@ -150,6 +150,21 @@ def test_a_healthy_job_gets_no_warning_of_its_start_and_no_old_warning(kind):
         assert not {"startup.notReady", "startup.restarted"} & {each.code for each in told.findings}
 
 
+@pytest.mark.parametrize("kind", sorted(SAMPLES))
+@pytest.mark.parametrize(
+    ("began", "is_quoted"), [(15, True), (0.5, False)], ids=["during the run", "with the first Pod"]
+)
+def test_a_new_pod_hides_only_those_warnings_of_its_job_that_belong_to_the_start(kind, began, is_quoted):
+    subject, own, others = sample(kind, runs=True)
+    newest = [each for each in own if each["kind"] == "Pod"][-1]
+    newest["metadata"]["creationTimestamp"] = newest["status"]["startTime"] = at(19)
+
+    told = answer([*others, *own, warning(own[0], "no licence", at(18), at(began)), clock(20)], subject)
+
+    assert told.started
+    assert ((subject, "no licence") in quoted(told)) is is_quoted
+
+
 @pytest.mark.parametrize(
     ("kind", "status", "reason", "has_failed"),
     [

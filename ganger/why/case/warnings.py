@@ -68,11 +68,16 @@ class ObjectWarning(NamedTuple):
 
 def current_warnings(case: Case) -> list[ObjectWarning]:
     """Return the job's current warnings, the newest first. A simulated cluster and a copy have none."""
+    return _collect_warnings(case, last_progress=max((pod.created_us for pod in case.job.pods), default=0))
+
+
+def _collect_warnings(case: Case, *, last_progress: int) -> list[ObjectWarning]:
+    """Leave out the Events of the job's own objects that ended before the time `last_progress`."""
     if case.forked_at is not None or not (case.state.observed or case.state.read_objects):
         return []
     groups = _all_groups_of_job(case)
     warnings = [
-        *_owner_warnings(case),
+        *_owner_warnings(case, last_progress),
         *_group_warnings(case, groups),
         *(each for pod in case.job.pods for each in _pod_warnings(case, pod)),
         *_claim_warnings(case),
@@ -87,18 +92,23 @@ def current_warnings(case: Case) -> list[ObjectWarning]:
 
 
 def warnings_after_start(case: Case) -> list[ObjectWarning]:
-    """Return the warnings of a job that has started: those that still hold, and the recent ones."""
-    warnings = case.cached(current_warnings)
+    """Return the warnings of a job that has started: those that still hold, and the recent ones.
+
+    A new Pod is no progress here, or a job that keeps creating Pods would always look well.
+    """
+    warnings = _collect_warnings(case, last_progress=0)
     if not warnings:
         return []
     job = case.job
     starts = {pod.subject: pod.started_us or pod.created_us for pod in job.pods}
+    if starts:
+        starts |= dict.fromkeys((part.ref.subject for part in job.parts), min(starts.values()))
     facts = job.parts[0].facts if job.parts else None
     end = facts and (facts.succeeded or facts.failed)
     settled = end.since if end else max(starts.values(), default=0) + _START_US
 
     def follows_start(warning: ObjectWarning) -> bool:
-        """A Pod's warning that began well after its own start is no effect of the start of other Pods."""
+        """A warning that began well after its object's start is no effect of the start of other Pods."""
         own_start = None if end else starts.get(warning.about.subject)
         began_later = own_start is not None and warning.said.since > own_start + _START_US
         return began_later or warning.said.last > settled
@@ -120,11 +130,10 @@ def _latest_occurrence(case: Case, said: Quoted) -> int:
     return said.last + (repeat_interval_us(age) if age and not is_snapshot_without_history(case.state) else 0)
 
 
-def _owner_warnings(case: Case) -> Iterator[ObjectWarning]:
-    last_created = max((pod.created_us for pod in case.job.pods), default=0)
+def _owner_warnings(case: Case, since: int) -> Iterator[ObjectWarning]:
     for part in case.job.parts:
         events = (each for each in case.kube_events_about(part.uid) if not part.is_routine(each))
-        yield from _event_warnings(part.ref, events, since=last_created)
+        yield from _event_warnings(part.ref, events, since=since)
         yield from _part_condition_warnings(part)
 
 
