@@ -11,7 +11,7 @@ from ganger.domain.log.envelope import Draft, Envelope, encode_line, is_utf8_enc
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
-from ganger.store.releases import EVENT_RELEASES, Requirement, event_feature
+from ganger.store.releases import EVENT_RELEASES, KIND_RELEASES, Requirement, event_feature, kind_feature
 from ganger.store.rows import (
     EventRow,
     IdempotentAppend,
@@ -116,7 +116,7 @@ class PendingRows:
     def add_stored_event(self, event: StoredEvent, envelope: Envelope) -> None:
         """Add an imported event unchanged. The caller has checked that it is the next one."""
         if (envelope.kind, envelope.version) in EVENT_RELEASES:
-            self._add_requirement(envelope.kind, envelope.version)
+            self._add_event_requirement(envelope.kind, envelope.version)
         objects = self._index_subjects(event.position, envelope.subjects, self.head.objects)
         self._events.append((self.head.id, *event))
         self.head = self.head.with_head(
@@ -128,8 +128,10 @@ class PendingRows:
             position=head.position, chain_hash=head.hash, at_us=head.at, objects=self.head.objects
         )
 
-    def _add_requirement(self, kind: str, version: int) -> None:
-        requirement = Requirement(EVENT_RELEASES[kind, version], event_feature(kind, version))
+    def _add_event_requirement(self, kind: str, version: int) -> None:
+        self._add_requirement(Requirement(EVENT_RELEASES[kind, version], event_feature(kind, version)))
+
+    def _add_requirement(self, requirement: Requirement) -> None:
         if requirement not in self._requirements:
             self._requirements.append(requirement)
 
@@ -142,6 +144,8 @@ class PendingRows:
                 object_id = objects = objects + 1
                 new_ids[subject] = object_id
                 self._objects.append((stream_id, subject, object_id))
+                if (kind := subject.partition("/")[0]) in KIND_RELEASES:
+                    self._add_requirement(Requirement(KIND_RELEASES[kind], kind_feature(kind)))
             self._subjects.append((stream_id, object_id, position))
         return objects
 
@@ -211,7 +215,7 @@ class PendingAppends(PendingRows):
         batch = position + 1
         for draft in drafts:
             if (draft.type, draft.version) in EVENT_RELEASES:
-                self._add_requirement(draft.type, draft.version)
+                self._add_event_requirement(draft.type, draft.version)
             position += 1
             line = encode_line(draft, position=position, batch=batch, at=at)
             chain_hash = chained_hash(chain_hash, line)

@@ -1,4 +1,4 @@
-"""The oldest release that can handle each schema, event version and format of a log's beginning.
+"""The oldest release for each schema, event version, recorded kind and format of a log's beginning.
 
 The transaction that first writes such a feature adds it to the store's table `requirements`, with its
 release. A program may use a store unless a row names a later release than its own (decision 68).
@@ -30,7 +30,7 @@ class Release(NamedTuple):
 
 
 BASELINE: Final = Release(0, 5, 0)
-"""The last release that checks no requirements. The three tables below list what was added after it."""
+"""The last release that checks no requirements. The tables below list what was added after it."""
 
 FIRST_SCHEMA: Final = "0013"
 """The migration that adds the table `requirements`."""
@@ -46,11 +46,25 @@ After a new index or cache, or a column that may stay empty, that is the release
 EVENT_RELEASES: Final[dict[tuple[str, int], Release]] = {}
 """For each type and version of an event, the first release that has it."""
 
+KIND_RELEASES: Final[dict[str, Release]] = {
+    "MutatingAdmissionPolicy": Release(0, 7, 0),
+    "MutatingAdmissionPolicyBinding": Release(0, 7, 0),
+    "ValidatingAdmissionPolicy": Release(0, 7, 0),
+    "ValidatingAdmissionPolicyBinding": Release(0, 7, 0),
+}
+"""For each recorded kind that is no job, the first release that knows it.
+
+An earlier release would take such an object for a job without Pods, and report it as stuck."""
+
 BEGINNING_RELEASES: Final[dict[int, Release]] = {}
 """For each format of the State at a log's beginning, the first release that has it."""
 
 THIS_RELEASE: Final = max(
-    Release.parse(VERSION), *SCHEMA_RELEASES.values(), *EVENT_RELEASES.values(), *BEGINNING_RELEASES.values()
+    Release.parse(VERSION),
+    *SCHEMA_RELEASES.values(),
+    *EVENT_RELEASES.values(),
+    *KIND_RELEASES.values(),
+    *BEGINNING_RELEASES.values(),
 )
 """Between two releases, the code still has the last version, but may have features of the next release."""
 
@@ -81,6 +95,10 @@ def is_schema(requirement: Requirement) -> bool:
 
 def event_feature(kind: str, version: int) -> str:
     return f"version {version} of the event {kind}"
+
+
+def kind_feature(kind: str) -> str:
+    return f"objects of the kind {kind}"
 
 
 def beginning_feature(state_format: int) -> str:

@@ -7,6 +7,8 @@ import pytest
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.events import VERSIONS
 from ganger.domain.state.snapshots.codec import READABLE_FORMATS
+from ganger.domain.workloads.needed_kinds import DECLARED
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.schedule.leading import LeaderCandidate
 from ganger.store.append import EventBatch
 from ganger.store.databases.postgres import MIN_COPY_EVENTS
@@ -17,6 +19,7 @@ from ganger.store.releases import (
     BASELINE,
     BEGINNING_RELEASES,
     EVENT_RELEASES,
+    KIND_RELEASES,
     SCHEMA_RELEASES,
     THIS_RELEASE,
     Release,
@@ -41,6 +44,24 @@ def test_each_event_type_and_version_states_its_release():
 def test_each_format_of_a_beginning_states_its_release():
     added = set(READABLE_FORMATS) - set(OF_BASELINE["beginnings"])
     assert set(BEGINNING_RELEASES) == added, "see store/releases.py"
+
+
+def test_each_new_recorded_kind_that_is_no_job_states_its_release():
+    known = (REPO / "tests/data/releases/a935f2d5/kinds.txt").read_text().split()
+    added = [each for each in DECLARED.values() if each.name not in known and not is_job_kind(each.name)]
+    assert set(KIND_RELEASES) == {each.kind.name for each in added}, "see store/releases.py"
+
+
+def test_the_first_admission_policy_closes_a_store_to_the_release_that_takes_it_for_a_job(store, location):
+    log = EventLog(store, "default")
+    log.append([draft(subjects=["ValidatingWebhookConfiguration/a"])], at=1)
+    assert max(store_version(location).requirements).release == Release(0, 6, 0)
+
+    for name in "ab":
+        log.append([draft(subjects=[f"ValidatingAdmissionPolicy/{name}"])], at=1)
+
+    needed = Requirement(Release(0, 7, 0), "objects of the kind ValidatingAdmissionPolicy")
+    assert max(store_version(location).requirements) == needed
 
 
 def test_no_feature_names_a_release_that_checks_nothing():
