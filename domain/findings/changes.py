@@ -144,3 +144,5 @@ class Blame(msgspec.Struct, frozen=True):
     """False if no trial can judge `changes`. They are then what differs since the job's last good run."""
     is_harm: bool = True
     """False for untested changes that are only named, since they need not be the cause."""
+    contributors: tuple[Change, ...] = ()
+    """Other changes that could be undone in the place of some of `changes`. Only `ganger changes` asks."""

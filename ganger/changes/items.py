@@ -28,9 +28,11 @@ class JobHarm(enum.StrEnum):
     """It is not known to repeat, so there may be no next run."""
     WAITS = "waits"
     """It waits at the end of the period, and would start at once without the change."""
+    CONTRIBUTED = "contributed"
+    """Another operation is blamed for its harm, but this operation could be undone in its place."""
 
 
-MINOR_HARMS: Final = frozenset((JobHarm.IF_SUBMITTED_AGAIN, JobHarm.WAITS))
+MINOR_HARMS: Final = frozenset((JobHarm.IF_SUBMITTED_AGAIN, JobHarm.WAITS, JobHarm.CONTRIBUTED))
 """They are listed last, and do not alter the exit code."""
 
 

@@ -63,6 +63,14 @@ class _Account:
         if not is_known:
             self.victims.setdefault((victim.job, victim.harm), victim)
 
+    def add_contribution(self, victim: Victim) -> None:
+        """The victim's first remedy is left to the operation that is blamed."""
+        if not any((victim.job, harm) in self.victims for harm in JobHarm):
+            self.add(victim._replace(harm=JobHarm.CONTRIBUTED, first_remedy=None))
+
+    def is_blamed(self) -> bool:
+        return any(harm is not JobHarm.CONTRIBUTED for _, harm in self.victims)
+
     def is_tested(self, search: HarmSearch) -> bool:
         if self.victims:
             return any(each.untested is None for each in self.victims.values())
@@ -189,7 +197,7 @@ def _all_operations(found: _Found, search: HarmSearch, *, with_harmless: bool) -
     visible = [each for each in accounts if each.victims or _is_visible(each.operation, search)]
     in_period = [each for each in visible if each.is_in(period)]
     listed = [each for each in in_period if each.victims or with_harmless]
-    earlier = [each for each in visible if each.victims and not each.is_in(period)]
+    earlier = [each for each in visible if each.is_blamed() and not each.is_in(period)]
     return replace(
         _build_answer(period, [_render_account(each, search) for each in listed], search),
         other_operations=len(in_period) - len(listed),
@@ -309,7 +317,14 @@ def _next_runs(period: ExaminedPeriod, runs: NextRuns, search: HarmSearch) -> It
         harm = JobHarm.IF_SUBMITTED_AGAIN if run.ran_once else JobHarm.NEXT_RUN
         detail = main_detail_of(run.cause)
         yield Victim(
-            run.job, harm, period.until, run.cause.summary, run.blame.operations, run.first_remedy, detail
+            run.job,
+            harm,
+            period.until,
+            run.cause.summary,
+            run.blame.operations,
+            run.first_remedy,
+            detail,
+            contributors=run.blame.contributors,
         )
 
 
@@ -318,7 +333,7 @@ def _stuck_jobs_first(victims: Iterable[Victim]) -> list[Victim]:
     return sorted(victims, key=lambda each: each.harm is not JobHarm.CANNOT_START)
 
 
-def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> list[_Account]:
+def _accounts_of(operations: Iterable[Operation], victims: Sequence[Victim]) -> list[_Account]:
     """Give each victim to its operations. Blame at an earlier moment has seen only their beginning."""
     accounts: list[_Account] = []
     by_change: dict[Hashable, _Account] = {}
@@ -340,6 +355,10 @@ def _accounts_of(operations: Iterable[Operation], victims: Iterable[Victim]) -> 
                 account.add(victim)
         for operation in victim.suspects.operations:
             account_of(operation).is_suspect = True
+    for victim in _stuck_jobs_first(victims):
+        for change in victim.contributors:
+            if contributor := by_change.get(_account_key(change)):
+                contributor.add_contribution(victim)
     return sorted(accounts, key=lambda each: each.operation.changes[0].position)
 
 

@@ -56,12 +56,15 @@ def _victims_among(
         if stop.position <= period.since.position or _only_moved_service(stop, row):
             continue
         if stop.cause in PREEMPTIONS:
-            blamed = suspects.causes_of_preemption(stop, period.end.for_other_job(row.ref), search)
+            blame = suspects.causes_of_preemption(stop, period.end.for_other_job(row.ref), search)
         else:
-            blamed = suspects.cause_of(stop, row, period.end)
-        if blamed:
+            blame = Blame(operations=suspects.cause_of(stop, row, period.end))
+        if blame.operations:
+            at = Moment(stop.position, stop.at)
             cause = ("it ", *describe_stop(stop))
-            yield Victim(row.ref, JobHarm.STOPPED, Moment(stop.position, stop.at), cause, blamed)
+            yield Victim(
+                row.ref, JobHarm.STOPPED, at, cause, blame.operations, contributors=blame.contributors
+            )
 
 
 def _was_stopped_from_outside(row: JobRow, period: ExaminedPeriod) -> bool:
@@ -128,11 +131,11 @@ class _Suspects:
         ]
         return (min(fitting, key=lambda each: each[0])[1],) if fitting else ()
 
-    def causes_of_preemption(self, stop: Stop, case: Case, search: HarmSearch) -> tuple[Operation, ...]:
+    def causes_of_preemption(self, stop: Stop, case: Case, search: HarmSearch) -> Blame:
         blame = blame_for_preemption(case, stop, self._changes, search.new_budget(), self._repeat_once)
         if blame.limits:
             search.unrepeated_preemptions[case.ref.key] = None
-        return blame.operations
+        return blame
 
     def _repeat_once(self, case: Case, stop: Stop, budget: SearchBudget) -> Blame:
         """The trials of a preemption read only the events before it."""

@@ -324,7 +324,7 @@ def _blame(stuck: _Examined, harm: JobHarm, search: HarmSearch) -> _Blamed | Non
     at = Moment(case.state.position, case.now)
     victim = Victim(verdict.job, harm, at, verdict.cause, blame.operations, detail=verdict.detail)
     if blame.changes and blame.is_tested:
-        return _Blamed(victim)
+        return _Blamed(victim._replace(contributors=blame.contributors))
     if blame.changes and blame.is_harm:
         return _Blamed(victim._replace(untested=blame))
     unexplained = victim._replace(
@@ -358,7 +358,8 @@ def _blame_once_for_equal_jobs(case: Case, search: HarmSearch) -> Blame:
         return blame_of(alone, findings, search.new_budget())
 
     shared = representative_case(case).cached(search_blame, blame_of)
-    if shared.is_tested and shared.changes and not any(change.ref.namespace for change in shared.changes):
+    is_of_cluster = not any(change.ref.namespace for change in (*shared.changes, *shared.contributors))
+    if shared.is_tested and shared.changes and is_of_cluster:
         return shared
     return case.cached(search_blame, blame_of)
 

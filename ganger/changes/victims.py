@@ -7,7 +7,7 @@ from typing import NamedTuple, TypeAlias, TypeVar
 
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm
-from ganger.domain.findings.changes import Blame, Operation
+from ganger.domain.findings.changes import Blame, Change, Operation
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import first_few
@@ -34,6 +34,7 @@ class Victim(NamedTuple):
     untested: Blame | None = None
     """The blame, if no trial has tested it. Its changes are only suspects unless they are in `operations`."""
     unrecorded_kinds: Sequence[str] = ()
+    contributors: Sequence[Change] = ()
 
     @property
     def suspects(self) -> Blame:
@@ -66,7 +67,7 @@ class HarmSearch:
         self._jobs_by_reason: defaultdict[str, dict[str, None]] = defaultdict(dict)
 
     def new_budget(self) -> SearchBudget:
-        return SearchBudget(stop=self.is_late)
+        return SearchBudget(stop=self.is_late, finds_contributors=True)
 
     def until_deadline(self, what: str, items: Sequence[_T]) -> Iterator[_T]:
         """Yield `items` while there is time, and report the progress. `what` names them in the plural."""

@@ -45,6 +45,7 @@ def delayed_jobs(
                 blame.operations,
                 remedy,
                 main_detail_of(cause),
+                contributors=blame.contributors,
             )
 
 

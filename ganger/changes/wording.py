@@ -29,6 +29,7 @@ _HARM_SENTENCES: Final = {
     JobHarm.NEXT_RUN: ("the next run of {} cannot start", "the next runs of {} cannot start"),
     JobHarm.IF_SUBMITTED_AGAIN: ("{} cannot start if submitted again", "{} cannot start if submitted again"),
     JobHarm.WAITS: ("{} waits because of this change", "{} wait because of this change"),
+    JobHarm.CONTRIBUTED: ("together with another change, it hurt {}",) * 2,
 }
 """The sentence for one job, and for several jobs."""
 
@@ -121,6 +122,8 @@ def _count_victims(operations: Sequence[ListedOperation]) -> Iterator[str]:
     if waiting:
         verb = by_count(waiting, "waits", "wait")
         yield f"{count_noun(waiting, 'job')} {verb} because of {count_noun(delaying, 'change')}"
+    if contributing := sum(_has_only(each, {JobHarm.CONTRIBUTED}) for each in operations):
+        yield f"{count_noun(contributing, 'change')} contributed to harm"
 
 
 def describe_progress(progress: SearchProgress) -> str:

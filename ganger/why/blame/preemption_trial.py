@@ -50,10 +50,11 @@ def search_before(
         and (may_concern(preemptor, change) or change.ref.namespace == case.ref.namespace)
     ]
     search = partial(search_changes, preemptor, changes, judge, budget)
-    blamed = search(is_suspect).changes
+    blame = search(is_suspect)
+    blamed = blame.changes
     if blamed and stop.cause is StopCause.PREEMPTED_BY_QUEUE:
         blamed += search(lambda change: is_suspect(change) and _is_other_half(change, blamed)).changes
-    return Blame(tuple(sorted(blamed, key=lambda change: change.position)))
+    return Blame(tuple(sorted(blamed, key=lambda change: change.position)), contributors=blame.contributors)
 
 
 def _is_other_half(change: Change, blamed: Sequence[Change]) -> bool:

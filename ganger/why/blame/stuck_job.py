@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from msgspec import structs
+
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding
 from ganger.why.blame.harmless_changes import follow_deactivation, has_started_despite
@@ -45,4 +47,5 @@ def blame_for_stuck_job(
         or follow_deactivation(case, blame.changes)
     ):
         return Blame(limits=logged.limits)
-    return with_operations(real, blame)
+    contributors = tuple(each for each in blame.contributors if not has_started_despite(case, [each]))
+    return with_operations(real, structs.replace(blame, contributors=contributors))

@@ -17,6 +17,9 @@ change is blamed. An update can be undone only together with the later changes t
 For example, a job needs 24 GPUs. First a node leaves its pool, and then its quota is raised from 8 to 24.
 Undoing the newer change adds a lack of quota, so that change stays. Undoing the node's label lets the job
 start, so only the label is blamed.
+
+Several sets of changes can be enough. If each of two racks loses a node, only the later loss is blamed, but
+the earlier loss is not harmless. It is a *contributor*: the search finds it if the blamed operation stays.
 """
 
 from collections import Counter
@@ -25,6 +28,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
+from ganger.domain.describing.operations import join_changes
 from ganger.domain.describing.recoveries import without_dips
 from ganger.domain.findings.changes import Action, Blame, Change
 from ganger.domain.findings.codes import Trait
@@ -84,8 +88,9 @@ def search_changes(
 
     with budget_interrupts_cel(budget):
         as_it_stands = _BlameSearch(base, judge, changes, budget, may_blame)
-        if blamed := as_it_stands.run():
-            return Blame(blamed)
+        blame = as_it_stands.run()
+        if blame.changes:
+            return blame
         if base.is_job_edited or not any(map(_may_leave_marks, filter(may_blame, changes))):
             return Blame()
         if as_it_stands.ends_alike_with(judge_anew):
@@ -93,8 +98,8 @@ def search_changes(
         anew = _BlameSearch(base, judge_anew, changes, budget, may_blame)
         if not as_it_stands.blocked_stages() <= anew.blocked_stages():
             return Blame()
-        blamed = anew.run()
-    return Blame(blamed, needs_new_submission=True) if any(map(_may_leave_marks, blamed)) else Blame()
+        blame = anew.run()
+    return replace(blame, needs_new_submission=True) if any(map(_may_leave_marks, blame.changes)) else Blame()
 
 
 def _may_leave_marks(change: Change) -> bool:
@@ -136,6 +141,7 @@ class _BlameSearch:
         self._overwritten_by = _overwriting_changes(self._changes)
         self._copies = UndoneCopies(base, self._undoable_changes())
         self._outcomes: dict[frozenset[int], Outcome | None] = {}
+        self._trials_left = _MAX_TRIALS
         self._undone = frozenset[int]()
         self._turning_points: list[int] = []
         """The changes whose undoing has shown a new obstacle."""
@@ -153,20 +159,52 @@ class _BlameSearch:
         case = self._case_without(self._with_overwriting(self._undone))
         return case is None or other(case) in (None, self._outcome(self._undone))
 
-    def run(self) -> tuple[Change, ...]:
-        """Return the changes to blame, the oldest first."""
-        candidates = self._candidates
-        if not candidates or self._can_start(()):
-            return ()
-        size = -(-len(candidates) // _FIRST_BATCHES)
+    def run(self) -> Blame:
+        """Return the changes to blame, and the contributors if the budget asks for them."""
+        if not self._candidates or self._can_start(()):
+            return Blame()
+        blamed = self._with_overwriting(self._find_needed(self._candidates, _FIRST_BATCHES))
+        if not (blamed and self._budget.finds_contributors):
+            return Blame(self._oldest_first(blamed))
+        return Blame(self._oldest_first(blamed), contributors=self._oldest_first(self._contributors(blamed)))
+
+    def _oldest_first(self, indexes: Iterable[int]) -> tuple[Change, ...]:
+        return tuple(self._changes[index] for index in sorted(indexes, reverse=True))
+
+    def _find_needed(self, candidates: Sequence[int], batches: int) -> tuple[int, ...]:
+        """Run the four steps. Return a minimal set of `candidates` whose undoing is enough, if any."""
+        self._undone = frozenset()
+        self._turning_points = []
+        self._trials_left = _MAX_TRIALS
+        size = -(-len(candidates) // batches)
         for start in range(0, len(candidates), size):
             self._undo_unless_worse(candidates[start : start + size])
         for batch in self._undone_by_topic():
             self._keep_if_better(batch)
         self._try_turning_points_alone()
         # The indexes put the newest change first, so a newer change is blamed rather than an older one.
-        needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
-        return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
+        return minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
+
+    def _contributors(self, blamed: frozenset[int]) -> set[int]:
+        """Return changes of other operations that belong to another minimal set.
+
+        Each named operation in turn stays in effect, and the search is repeated. An operation that this
+        finds gets a turn too, in which the operations that have led to it stay as well.
+        """
+        operation_of = _operations_by_index(self._changes, self._with_overwriting(self._candidates))
+        turns = list(dict.fromkeys(operation_of[index] for index in sorted(blamed)))
+        named = set[int]().union(*turns)
+        contributors = set[int]()
+        for staying in turns:  # it grows while it is read
+            others = [each for each in self._candidates if staying.isdisjoint(self._with_overwriting([each]))]
+            if named.issuperset(others):
+                continue
+            for index in self._find_needed(others, batches=1):
+                if index not in named:
+                    contributors.add(index)
+                    named |= operation_of[index]
+                    turns.append(staying | operation_of[index])
+        return contributors
 
     def _undo_unless_worse(self, batch: Sequence[int]) -> None:
         """Undo those of `batch` whose undoing is not plainly worse for the job, until it could start."""
@@ -236,8 +274,9 @@ class _BlameSearch:
         indexes = self._with_overwriting(undone)
         if indexes not in self._outcomes:
             self._budget.raise_if_stopped()
-            if len(self._outcomes) >= _MAX_TRIALS:
+            if not self._trials_left:
                 raise BudgetExhausted
+            self._trials_left -= 1
             case = self._case_without(indexes)
             self._outcomes[indexes] = None if case is None else self._judge(case)
         return self._outcomes[indexes]
@@ -257,6 +296,16 @@ def _changes_worth_undoing(base: Case, newest_first: Sequence[Change]) -> dict[i
         elif change.kind != "Node" and (change.kind, change.action) != ("Namespace", Action.CREATED):
             candidates[index] = change
     return candidates
+
+
+def _operations_by_index(changes: Sequence[Change], indexes: Iterable[int]) -> dict[int, frozenset[int]]:
+    """Map each of `indexes` to the indexes of its whole operation."""
+    operation_of = {index: frozenset([index]) for index in sorted(indexes)}
+    index_of = {changes[index].identity: index for index in operation_of}
+    for operation in join_changes(changes[index] for index in operation_of):
+        members = frozenset(index_of[change.identity] for change in operation.changes)
+        operation_of.update(dict.fromkeys(members, members))
+    return operation_of
 
 
 def _halves(batch: Sequence[int]) -> tuple[Sequence[int], Sequence[int]]:
@@ -299,6 +348,7 @@ def _obstacles_in(finding: Finding) -> Counter[Hashable]:
         for quota in shortage.rows:
             lacking[quota.owner, quota.flavor, quota.resource] = quota.needed - min(quota.room.values())
     elif shortage is not None:
+        # A lack in the best rack is another obstacle than a lack in the cluster, not a larger one.
         for row in shortage.rows:
-            lacking[tuple(row.parts), row.unit] += row.needed - min(row.room.values())
+            lacking[tuple(row.parts), row.unit, len(shortage.topology)] += row.needed - min(row.room.values())
     return +lacking or Counter([finding.code])

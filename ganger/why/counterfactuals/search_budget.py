@@ -36,12 +36,20 @@ class SearchBudget:
     If `decisions` is None, `scale_to_cluster` derives it from the size of the cluster. `failures` has
     the error of each search that has failed, by the name of the search.
 
-    `stop` is called before each decision, and ends the search if it returns True.
+    `stop` is called before each decision, and ends the search if it returns True. With `finds_contributors`,
+    a search for blame goes on after its first result, since its caller calls all other changes harmless.
     """
 
-    def __init__(self, decisions: int | None = DECISIONS, stop: Callable[[], bool] = lambda: False) -> None:
+    def __init__(
+        self,
+        decisions: int | None = DECISIONS,
+        stop: Callable[[], bool] = lambda: False,
+        *,
+        finds_contributors: bool = False,
+    ) -> None:
         self._left = decisions
         self._stop = stop
+        self.finds_contributors = finds_contributors
         self.failures: dict[str, str] = {}
 
     @contextmanager

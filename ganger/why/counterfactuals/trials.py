@@ -70,7 +70,8 @@ def minimal_subset(
 ) -> tuple[T, ...]:
     """Return a minimal subset of `items` that passes `is_enough`; empty if even all of them fail.
 
-    Earlier items are preferred. The first `guess` items are likely to be enough.
+    Earlier items are preferred. The first `guess` items are likely to be enough. The empty subset is taken
+    to fail, and is not tried.
     """
     count = smallest_sufficient_number(len(items), lambda count: is_enough(tuple(items[:count])), guess)
     subset = tuple(items[: count or 0])

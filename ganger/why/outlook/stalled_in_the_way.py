@@ -82,7 +82,11 @@ def _fewest_stalled_jobs(case: Case, findings: Sequence[Finding], *, can_wait: b
         left = () if after is None else findings_left_for_job_alone(after, findings)
         return after is not None and not any(each.needs_change for each in left)
 
-    return [stalled[job] for job in minimal_subset(list(stalled)[:MAX_EXAMINED_JOBS], is_enough)]
+    needed = minimal_subset(list(stalled)[:MAX_EXAMINED_JOBS], is_enough)
+    # A job that is only behind another job passes each trial, since a trial judges it as if it were alone.
+    if len(needed) == 1 and is_enough(()):
+        return []
+    return [stalled[job] for job in needed]
 
 
 def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:

@@ -2,9 +2,11 @@
 
 import pytest
 
+import ganger
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.outlook.later_copies import copy_after_running_jobs
 from ganger.why.outlook.strict_order import blocking_workload
+from support.paths import DATA
 from support.questions.asking import case_of, named_case
 
 
@@ -31,3 +33,10 @@ def test_head_blocks_only_if_the_job_never_gets_quota(pods_of_8_gpus, lacks_node
             is_stuck=lambda other: lacks_nodes and other.ref.name == "big",
         )
     assert blocker == ("n07/job-big-c1e38" if blocks else None)
+
+
+def test_a_job_that_is_only_behind_the_head_names_no_stalled_job_of_another_queue():
+    with ganger.open(DATA / "changes/kueue-night.jsonl.zst") as cluster:
+        answer = cluster.why("job/speech/tiny", at="2027-01-03T15:39:45Z")
+    assert answer.findings[0].code == "queue.behindAnother"
+    assert "badimg" not in repr(answer)
