@@ -159,7 +159,7 @@ class JobListPage:
             "state_text": jobs.state_text,
             "has_read_pods": jobs.has_read_pods,
             "if_empty": jobs.empty_message,
-            "not_looked_at": jobs.not_looked_at,
+            "not_looked_at": jobs.not_looked_at_note,
             "started_with_warnings": jobs.started_with_warnings_note,
             "lacks": jobs.lacks,
             "guessed": jobs.guessed_shares_note,

@@ -201,6 +201,8 @@ class Tools:
             )
             if overview.not_looked_at and not jobs:
                 call.notes.append(overview.not_looked_at)
+            elif overview.not_looked_at_note:
+                call.notes.append(overview.not_looked_at_note)
             if overview.started_with_warnings and not name:
                 call.notes.append(overview.started_with_warnings_note)
             if namespace and not jobs:

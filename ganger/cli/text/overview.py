@@ -1,4 +1,4 @@
-"""The jobs that have not started, as a table. Those with the same cause stand together."""
+"""The jobs that have not started, as a table. Jobs with the same cause are adjacent, and idle jobs last."""
 
 from typing import Final
 
@@ -29,15 +29,14 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
         if jobs.not_looked_at:
             page.add_line(jobs.not_looked_at)
     if count:
-        heads, rows = (
-            ["JOB", "AGE", "GPUS", "OUTLOOK", "STAGE"],
-            [_job_row(each, jobs) for each in jobs.items],
-        )
+        items = sorted(jobs.items, key=lambda each: each.outlook is Outlook.IDLE)
+        heads = ["JOB", "AGE", "GPUS", "OUTLOOK", "STAGE"]
+        rows = [_job_row(each, jobs) for each in items]
         left = page.width - sum(
             max(map(len, column)) + len(COLUMN_GAP) for column in zip(heads, *rows, strict=True)
         )
         cause_width = max(left, _MIN_CAUSE_WIDTH) * _LINES_OF_CAUSE
-        for row, each in zip(rows, jobs.items, strict=True):
+        for row, each in zip(rows, items, strict=True):
             cause = each.findings[0]
             if screen.is_pipe or len(cause.text) <= cause_width:
                 row.append(cause.text)
@@ -45,6 +44,9 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
                 row.append(truncate_line(cause.details, cause_width))
         page.add_blank_line()
         add_listing_table(page, (*heads, "CAUSE"), rows, align="<>><<~")
+        if jobs.not_looked_at_note:
+            page.add_blank_line()
+            page.add_line(jobs.not_looked_at_note)
     for note in filter(None, (jobs.started_with_warnings_note, jobs.guessed_shares_note)):
         page.add_blank_line()
         page.add_line(note)

@@ -55,7 +55,7 @@ from ganger.why.waiting.many_jobs import (
     is_counted_by_its_jobs,
     wait_start_of,
 )
-from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
+from ganger.why.waiting.overview_items import UNTESTED_NEXT_RUNS, UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
 
 
@@ -324,7 +324,7 @@ def _unread_kinds_note(state: State, namespace: str | None, recorded: set[str] |
     )
     cron_jobs = state.read_objects.get(CronJobReader.declared.name, {})
     if any(namespace in (None, key.partition("/")[0]) for key in cron_jobs):
-        note += " It did not test the next runs of CronJobs: ask `ganger why cronjob/NAME`."
+        note += f" {UNTESTED_NEXT_RUNS}"
     return note
 
 

@@ -1,5 +1,7 @@
 """The answer of `why` without a name."""
 
+from typing import Final
+
 import msgspec
 from msgspec import UNSET, UnsetType
 
@@ -8,6 +10,8 @@ from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.kube.wording import by_count, count_noun, first_few, guessed_gpu_shares_note
+
+UNTESTED_NEXT_RUNS: Final = "ganger did not test the next runs of CronJobs: ask `ganger why cronjob/NAME`."
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -86,6 +90,13 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         if not self.has_read_pods:
             return f"Cannot tell whether a job{where} waits: no Pod was read."
         return f"No job{where} {'waits to start' if self.is_complete else 'is known to wait'}."
+
+    @property
+    def not_looked_at_note(self) -> str:
+        """Return the part of `not_looked_at` that is shown: beside `items`, only the sentence on CronJobs."""
+        if not self.items:
+            return self.not_looked_at
+        return UNTESTED_NEXT_RUNS if UNTESTED_NEXT_RUNS in self.not_looked_at else ""
 
     @property
     def guessed_shares_note(self) -> str:
