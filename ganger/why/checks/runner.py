@@ -198,6 +198,12 @@ def _may_run_already(case: Case, findings: Sequence[Finding]) -> bool:
     return not (case.job.pending or any(each.is_blocking for each in findings))
 
 
+def _without_overlap_advice(finding: Finding) -> Finding:
+    """Drop the remedies for runs that wait for the active run, if a finding says what blocks that run."""
+    do_runs_wait = finding.code == Code.CONTROLLER_MISSED_RUNS and finding.status is Effect.WAITS
+    return replace(finding, remedies=()) if do_runs_wait and finding.results_from else finding
+
+
 _STEPS: Final = (
     _Step(_add_last_resort, "A vague cause is better than none, but hides behind any blocking cause."),
     _Step(
@@ -239,6 +245,10 @@ _STEPS: Final = (
     ),
     _Step(_add_unread_kinds, "A check that lacked its objects has not passed."),
     _Step(lambda _, findings: sort_headline_first(findings), "The first finding is the headline."),
+    _Step(
+        lambda _, findings: list(map(_without_overlap_advice, findings)),
+        "Missed runs end with the cause that blocks the active run. Overlapping runs would be blocked, too.",
+    ),
     _Step(
         lambda _, findings: sorted(findings, key=lambda each: each.topic is not Topic.PODS_NOT_READ),
         "Whether the job runs already matters more than what would block it.",

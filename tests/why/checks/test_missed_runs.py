@@ -98,3 +98,36 @@ def test_cron_job_blocked_by_its_pending_job_gets_no_generic_overlap_advice():
 def test_check_controller_remedy_comes_before_change_schedule_remedy():
     told = answer(after_a_run("02:30:00", startingDeadlineSeconds=600), ASKED, forks=5)
     assert [each.kind for each in told.would_help] == ["checkController", "changeSchedule"]
+
+
+def overlap_advice(told):
+    return [each for each in told.would_help if "takes so long" in each.change or "overlap" in each.change]
+
+
+def test_cron_job_whose_run_cannot_create_its_pod_gets_no_overlap_advice():
+    *objects, job, _ = after_a_run("01:30:00", concurrencyPolicy="Forbid", goes_on=True)
+    template = {"spec": TEMPLATE["spec"] | {"serviceAccountName": "runner"}}
+    job["spec"]["template"] = template
+    objects[0]["spec"]["jobTemplate"]["spec"]["template"] = template
+    told = answer([*objects, job, thing("ServiceAccount", "default")], ASKED, forks=20)
+    assert any("ServiceAccount runner" in each.change for each in told.would_help)
+    assert not overlap_advice(told)
+
+
+@pytest.mark.parametrize(
+    ("phase", "reason"), [("Pending", "ImagePullBackOff"), ("Running", "CrashLoopBackOff")]
+)
+def test_cron_job_whose_run_fails_on_its_node_gets_no_overlap_advice(phase, reason):
+    *objects, bound = after_a_run("01:30:00", concurrencyPolicy="Forbid", goes_on=True)
+    container = {"name": bound["spec"]["containers"][0]["name"], "state": {"waiting": {"reason": reason}}}
+    bound["status"] = {"phase": phase, "containerStatuses": [container]}
+    told = answer([*objects, bound], ASKED, forks=20)
+    assert told.would_help
+    assert not overlap_advice(told)
+
+
+@pytest.mark.parametrize("unread", [(), ("Pod",), ("Job", "Pod")])
+def test_cron_job_whose_run_may_only_be_slow_gets_overlap_advice(unread):
+    objects = after_a_run("01:30:00", concurrencyPolicy="Forbid", goes_on=True)
+    read = [each for each in objects if each["kind"] not in unread]
+    assert len(overlap_advice(answer(read, ASKED, forks=20))) == 2
