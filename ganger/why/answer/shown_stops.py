@@ -71,7 +71,19 @@ def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outloo
         return concluded._replace(is_last_told=True)
     if outlook is Outlook.IDLE or case.ref.kind == "Pod" or _has_recovered(case, last):
         return concluded
+    if outlook is Outlook.STUCK and _has_never_started(case):
+        return concluded
     return concluded._replace(waits_after=last, is_last_told=True)
+
+
+def _has_never_started(case: Case) -> bool:
+    """Return True if the source has the job's whole life, and that has no start."""
+    if not case.stops.is_complete:
+        return False
+    from ganger.history.stops import life_of_job
+
+    life, _ = life_of_job(case.cluster, case.state, case.ref)
+    return life.started is None
 
 
 def was_interrupted(case: Case) -> bool:
