@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import PutObject, RecreateObjects
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding, Remedy, Stage
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Fix, Harm
 
 _DELETING_KINDS: Final = (Fix.DELETE, Fix.DELETE_MEMBERS)
@@ -45,6 +45,8 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
     Hidden are a change that is not enough, unless it corrects a mistake; a change that misplaces the job; and
     stopping work although the job could wait, or although a rival could take the room. New nodes are hidden
     if a waiting job could use idle nodes, and so is a remedy that goes further than needed.
+
+    A repair that asks for less stays visible if only its test shows that the new Pods would be refused.
     """
     every = [each for finding in findings for each in finding.remedies]
     can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for each in every)
@@ -61,6 +63,8 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
             gives_up = harm is Harm.GIVES_UP or (needs_repair and each.kind is Fix.DROP_GROUPS)
             gives_up |= each.undoes_change
             is_detail = each.leaves_job_blocked and each.kind.harm is not Harm.AS_MEANT
+            if needs_repair and gives_up and _reveals_refusal(each, findings):
+                is_detail = False
             is_detail |= each.misplaces and not each.drops_absent_label
             is_detail |= _stops_work_but_rivals_gain(each)
             is_detail |= finding.is_about_capacity and not gives_up and each.kind.includes(*shrinks)
@@ -79,6 +83,12 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
         *(replace(each, is_detail=False) for each in shown),
         *filter(_stops_work_but_rivals_gain, remedies),
     ]
+
+
+def _reveals_refusal(remedy: Remedy, findings: Sequence[Finding]) -> bool:
+    """Return True if the Pods could not be created after `remedy`, for a cause that no finding names."""
+    code = remedy.remaining_code or ""
+    return code.startswith(f"{Stage.CREATION}.") and all(each.code != code for each in findings)
 
 
 def _goes_further_than_needed(remedy: Remedy, every: Sequence[Remedy]) -> bool:

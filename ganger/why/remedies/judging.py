@@ -8,6 +8,8 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.domain.findings.headline import main_detail_of
+from ganger.domain.findings.phrase import Phrase
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.retries import case_at_next_try
@@ -123,7 +125,15 @@ def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     blocker = next((each for each in blocking if each.stage is not Stage.STARTUP), None)
     if blocker is None:
         return replace(remedy, proved=proved, remains=(), remaining_code=None)
-    return replace(remedy, proved=proved, remains=blocker.summary, remaining_code=blocker.code)
+    return replace(remedy, proved=proved, remains=_describe_blocker(blocker), remaining_code=blocker.code)
+
+
+def _describe_blocker(blocker: Finding) -> Phrase:
+    """Return the summary. That of a refused Pod names no cause, so the cause is added."""
+    is_refusal = blocker.stage is Stage.CREATION and not blocker.is_contention
+    if is_refusal and (cause := main_detail_of(blocker)):
+        return (*blocker.summary, ": ", *cause)
+    return blocker.summary
 
 
 def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remedy:

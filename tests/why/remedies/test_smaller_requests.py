@@ -51,3 +51,22 @@ def test_lower_request_remedy_targets_largest_container_requests(containers, res
 def test_lower_request_remedy_handles_init_container_with_only_a_limit():
     (change,) = lowered({"containers": [SMALL], "initContainers": [container("load", 10, "limits")]}, "Job")
     assert "of init container load from 10 to 8" in change
+
+
+@pytest.mark.parametrize(
+    ("level", "account", "cause"),
+    [("restricted", "runner", "Pod Security level restricted"), ("privileged", "default", "runner")],
+)
+def test_a_smaller_request_is_shown_with_what_would_refuse_the_new_pod(level, account, cause):
+    spec = {"containers": [container("main", 10)], "serviceAccountName": "runner"}
+    job = batch_job(template={"spec": spec})
+    namespace = thing("Namespace", "team", namespace="")
+    namespace["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": level}
+    small_node = thing("Node", "n", namespace="", status={"allocatable": {"cpu": "8", "pods": "110"}})
+    waiting = pod("train-0", job, "Pending") | {"spec": spec}
+    objects = [small_node, namespace, thing("ServiceAccount", account), job, waiting]
+    told = answer(objects, "Job/team/train", forks=50)
+    (lower,) = (each for each in told.would_help if each.change.startswith("lower the request"))
+    assert (lower.level, lower.proved) == (1, False)
+    assert cause in lower.remains
+    assert told.would_help[0].proved
