@@ -31,6 +31,7 @@ from ganger.why.next_runs.resubmission import TestedRun, in_detail
 from ganger.why.remedies.proving import RemedyResults
 
 _STANDING: Final = "has no active run, and its next run cannot start"
+_CAN_START: Final = ("its next run can start, or wait its turn",)
 
 
 def with_next_run(case: Case, concluded: Conclusions, budget: SearchBudget | None) -> Conclusions:
@@ -69,17 +70,25 @@ def _is_between_runs(case: Case) -> bool:
 
 
 def _with_run_that_may_start(case: Case, concluded: Conclusions, tested: TestedRun) -> Conclusions:
+    findings = concluded.findings
     if tested.doubt:
         notes = [_finding_on_next_run(Effect.UNKNOWN, ("whether its next run can start",), (tested.doubt,))]
     elif case.job.missing:
         notes = []  # the checks have judged the Pods of its next Job
+        findings = tuple(_with_coming_run(case, each) for each in findings)
     else:
-        summary = ("its next run can start, or wait its turn",)
         due = _due_clauses(case, "it") if concluded.started else ()
-        notes = [_finding_on_next_run(Effect.CLEARED, summary, due)]
+        notes = [_finding_on_next_run(Effect.CLEARED, _CAN_START, due)]
         notes += (structs.replace(each, topic=Topic.NOTE) for each in tested.unread)
     can_start = None if tested.doubt else True
-    return replace(concluded, findings=(*concluded.findings, *notes), next_run_can_start=can_start)
+    return replace(concluded, findings=(*findings, *notes), next_run_can_start=can_start)
+
+
+def _with_coming_run(case: Case, finding: Finding) -> Finding:
+    """Add that the next run can start, if `finding` says that the CronJob only waits for its schedule."""
+    if finding.code != Code.CONTROLLER_NO_JOB_YET:
+        return finding
+    return structs.replace(finding, clauses=(*finding.clauses, _CAN_START, *_due_clauses(case, "that run")))
 
 
 def _with_blocked_run_below(concluded: Conclusions, tested: TestedRun, found: RemedyResults) -> Conclusions:

@@ -88,3 +88,10 @@ def test_the_list_of_all_jobs_says_that_it_tested_no_next_run():
         listed = unstarted_jobs_overview(case.cluster, None, None)
     assert listed.items == ()
     assert "did not test the next runs of CronJobs" in listed.not_looked_at
+
+
+def test_a_cron_job_before_its_first_run_says_that_the_run_can_start():
+    told = answer(cron_job_after("none"), ASKED)
+    assert (told.started, told.outlook, told.next_run_can_start) == (False, Outlook.IDLE, True)
+    assert "its next run can start, or wait its turn" in told.findings[0].clauses
+    assert "2027-01-01T00:00:00Z" in told.findings[0].text
