@@ -399,7 +399,7 @@ def test_why_notes_that_kueue_does_not_retry_deactivated_workload(tmp_path: Path
     with observed(tmp_path, recorded("kueue/admitted-but-not-ready-in-time")) as cluster:
         told = why(cluster, kind_named("podgroup"), "default/job-train-16720")
     assert told.note == (
-        "Kueue does not try it again: set spec.active of Workload job-train-16720 to true, once there is room"
+        "Kueue does not try it again: set spec.active of Workload job-train-16720 to true"
         "; train-0-9k95b, train-2-p7pbs were evicted at 2026-12-17T07:07:43Z"
         " (DeactivatedDueToRequeuingLimitExceeded)"
     )

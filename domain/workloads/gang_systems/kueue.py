@@ -35,8 +35,10 @@ WORKLOAD_NAME = "kueue.x-k8s.io/workload"
 GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
 GROUP_SIZE = "kueue.x-k8s.io/pod-group-total-count"
 MANAGED = "kueue.x-k8s.io/managed"
-_DEACTIVATED = "Deactivated"
-"""The prefix of the reason of a Workload whose `spec.active` is false."""
+DEACTIVATED = "Deactivated"
+"""The prefix of the reason of a Workload whose `spec.active` is false. Kueue adds its own cause, if any."""
+TIME_EXCEEDED = "DeactivatedDueToMaximumExecutionTimeExceeded"
+MORE_TIME_ADVICE = "submit it again with a higher value of the label kueue.x-k8s.io/max-exec-time-seconds"
 
 
 class _KueueTemplateMetadata(Trimmed):
@@ -111,10 +113,12 @@ class Kueue(GangSystemAdapter):
     no_room = re.compile(r'topology "[^"]*" (allows|doesn\'t allow) to fit')
 
     def reactivation_advice(self, name: str, reason: str) -> str:
-        """Return the advice to set `spec.active` if the Workload is deactivated, else an empty string."""
-        if not reason.startswith(_DEACTIVATED):
+        """Return how a deactivated Workload can run again; empty for any other Workload."""
+        if not reason.startswith(DEACTIVATED):
             return ""
-        return f"Kueue does not try it again: set spec.active of Workload {name} to true, once there is room"
+        if reason == TIME_EXCEEDED:
+            return f"Kueue does not try it again: {MORE_TIME_ADVICE}"
+        return f"Kueue does not try it again: set spec.active of Workload {name} to true"
 
     def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
         workload = msgspec.convert(body, _KueueWorkload)
@@ -206,9 +210,9 @@ def _admission_verdict(workload: _KueueWorkload) -> ReportedVerdict:
 def _deactivated_verdict(evicted: TrimmedCondition | None) -> ReportedVerdict:
     """Return the verdict for a deactivated Workload, with the message of its Evicted condition if true."""
     if evicted is None or evicted.status != "True":
-        return ReportedVerdict(ADMITTED, "False", _DEACTIVATED, "the workload is deactivated", _SCHEDULER)
+        return ReportedVerdict(ADMITTED, "False", DEACTIVATED, "the workload is deactivated", _SCHEDULER)
     said = _not_admitted_verdict(evicted)
-    return said if said.reason.startswith(_DEACTIVATED) else said._replace(reason=_DEACTIVATED)
+    return said if said.reason.startswith(DEACTIVATED) else said._replace(reason=DEACTIVATED)
 
 
 def _not_admitted_verdict(condition: TrimmedCondition) -> ReportedVerdict:

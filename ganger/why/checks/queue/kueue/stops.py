@@ -15,7 +15,6 @@ from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun, first_few, plural
 from ganger.domain.quota.answers import QueueStop
-from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.read_kinds.kueue import (
     CLUSTER_QUEUE,
     KUEUE_GROUP,
@@ -29,9 +28,9 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.case.kueue.retries import was_rejected_by_check
 from ganger.why.checks.check import Check
+from ganger.why.checks.queue.kueue.deactivated import deactivated_finding
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.remedies import (
-    activation_remedy,
     priority_class_remedy,
     set_fields_remedy,
     switch_queue_remedies,
@@ -56,7 +55,8 @@ class WorkloadPreconditionsCheck(Check):
     - `queue.notJudged`: ganger cannot tell: an object was not read, cohorts form a cycle, or a setting is not
       modelled. See docs/reference/quota.md#what-is-not-modelled.
     - `queue.deactivated`: The Workload waits until `spec.active` is true again. If an AdmissionCheck has
-      rejected it, remove the cause that the check names first.
+      rejected it, remove the cause that the check names first. If it has exceeded its maximum execution
+      time, submit the job again with a higher value of the label `kueue.x-k8s.io/max-exec-time-seconds`.
     """
 
     codes = (
@@ -98,12 +98,10 @@ def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
 
 
 def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
-    ref, own = Ref.parse(f"{stop.kind}/{stop.name}"), queued.workload
+    ref = Ref.parse(f"{stop.kind}/{stop.name}")
     match stop.cause:
         case "deactivated":
-            remedy = activation_remedy(Ref("Workload", own.namespace, own.name))
-            clause: Phrase = (Kueue().reactivation_advice(own.name, "Deactivated"),)
-            return kueue_finding(queued, Code.QUEUE_DEACTIVATED, [clause], [remedy])
+            return deactivated_finding(queued)
         case "keptOut":
             return _not_enqueued_finding(queued, stop)
         case "backoff":
