@@ -22,6 +22,7 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDel
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
+from ganger.domain.workloads.gang_systems.kueue import DEACTIVATED
 from ganger.domain.workloads.jobs.job_kind import JOB_KIND
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
@@ -160,6 +161,8 @@ class AdmissionDescriber:
             )
 
     def _eviction_phrase(self, reason: str, message: str, purpose: str, stored: StoredEvent) -> Phrase:
+        if reason == DEACTIVATED:
+            return ("deactivated, which suspends the job",)
         found = _PREEMPTOR.match(message)
         if found is None:
             return (": ".join(filter(None, ("evicted", reason, message))),)
