@@ -11,7 +11,7 @@ from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_nee
 from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.kube.taints import is_safe_to_tolerate
+from ganger.domain.kube.taints import Taint, is_safe_to_tolerate, is_taint_tolerated
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.queue import Entity
@@ -27,6 +27,7 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
 _ROLE_TAINT_PREFIX: Final = "node-role.kubernetes.io/"
+_KINDS_THAT_DECIDE_FLAVOR: Final = ("LocalQueue", "ClusterQueue", "ResourceFlavor")
 
 
 def dry_run_once_admitted(case: Case) -> DryRunCycle:
@@ -63,6 +64,8 @@ def unknown_room_reason(case: Case, opinion: DryRunDecision | None) -> UnknownRe
     if _has_unknown_tolerations(case) and _fits_without_taints(opinion):
         text = "it fits only with tainted nodes, and it is not known which tolerations its Pods get"
         return UnknownReason(text, ())
+    if _is_flavor_undecided(case) and _lacks_toleration(plan, opinion.before):
+        return UnknownReason("some nodes are tainted, and its flavor may add tolerations", ())
     return None
 
 
@@ -117,6 +120,26 @@ def _has_unknown_tolerations(case: Case) -> bool:
     return queued is None or not queued.objects.flavors
 
 
+def _is_flavor_undecided(case: Case) -> bool:
+    """Return True if an object is missing that decides which flavor Kueue gives to the job."""
+    if (queued := queued_workload(case)) is None:
+        return False
+    missing = (stop.kind for stop in queued.admission.stops if stop.cause == "missing")
+    return any(kind in _KINDS_THAT_DECIDE_FLAVOR for kind in missing)
+
+
+def _lacks_toleration(plan: PlannedJob, state: State) -> bool:
+    """Return True if a planned Pod does not tolerate the taint of a node pool."""
+    taints = {each for name in state.nodes.names() for each in state.nodes.facts(name).taints}
+    tolerations = {pod.spec.shape.tolerations for pod in plan.pods}
+    pool_taints = filter(_is_pool_taint, taints)
+    return any(not is_taint_tolerated(taint, each) for taint in pool_taints for each in tolerations)
+
+
+def _is_pool_taint(taint: Taint) -> bool:
+    return is_safe_to_tolerate(taint) and not taint.key.startswith(_ROLE_TAINT_PREFIX)
+
+
 def _fits_without_taints(opinion: DryRunDecision) -> bool:
     """Return True if the gang would fit if its Pods tolerated all taints that are safe to tolerate."""
     nodes = opinion.before.nodes
@@ -125,11 +148,7 @@ def _fits_without_taints(opinion: DryRunDecision) -> bool:
         return False
     state = copy_state(opinion.before)
     for facts in tainted:
-        stay = (
-            each
-            for each in facts.taints
-            if each.key.startswith(_ROLE_TAINT_PREFIX) or not is_safe_to_tolerate(each)
-        )
+        stay = (each for each in facts.taints if not _is_pool_taint(each))
         state.nodes.put(replace(facts, taints=tuple(stay)))
     attempt = opinion.decision.attempt
     return decide_for(state, state.queue.entities[attempt.entity], attempt.at).attempt.outcome == "scheduled"
