@@ -92,12 +92,15 @@ def _reveals_refusal(remedy: Remedy, findings: Sequence[Finding]) -> bool:
 
 
 def _goes_further_than_needed(remedy: Remedy, every: Sequence[Remedy]) -> bool:
-    """Return True if a wider topology level, or a milder policy of reclaiming, does as well as `remedy`."""
+    """Return True if a wider topology level, a milder policy of reclaiming or an exact label does as well."""
     if remedy.drops_topology:
         milder = [each for each in every if each.kind is Fix.WIDEN_TOPOLOGY]
         milder = [each for each in milder if set(each.evicts) <= set(remedy.evicts)]
     elif remedy.kind is Fix.RECLAIM_QUOTA:  # the mildest policy is proposed first
         milder = [each for each in every[: every.index(remedy)] if each.kind is Fix.RECLAIM_QUOTA]
+    elif remedy.kind is Fix.LABEL_NODES and not remedy.edits:  # it names no value for the label
+        milder = [each for each in every if each.kind is Fix.LABEL_NODES and each.edits]
+        milder = [each for each in milder if not each.misplaces]
     else:
         return False
     return any(each.proved or (each.then_waits and not remedy.proved) for each in milder)

@@ -14,8 +14,9 @@ from ganger.advising.not_judged import (
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code, Trait, codes_with
-from ganger.domain.findings.finding import Effect, Finding, Refusal
+from ganger.domain.findings.finding import Effect, Finding, Refusal, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.shortage import NodeShortage
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
@@ -201,12 +202,22 @@ def _no_room_finding(case: Case, plan: "PlannedJob", opinion: DryRunDecision, st
 
 
 def _with_cause(case: Case, finding: Finding, analysis: Analysis) -> Finding:
-    """Add the cause. A taint or selector that also rules out each flavor is not said twice."""
+    """Add the cause. A taint, selector or topology for which Kueue refuses the job is not said twice."""
     finding = with_cause_of_refusal(case, finding, analysis)
     kind = analysis.cause and analysis.cause.kind
+    if kind is CauseKind.TOPOLOGY and _lacks_domain_in_kueue_too(case, finding):
+        return replace(finding, ends_with=(*finding.ends_with, Stage.QUEUE))
     if kind is CauseKind.TAINTS:
         return replace(finding, ends_with=(Code.QUEUE_NO_FLAVOR, Code.QUEUE_TOPOLOGY))
     return replace(finding, ends_with=(Code.QUEUE_NO_FLAVOR,)) if kind is CauseKind.AFFINITY else finding
+
+
+def _lacks_domain_in_kueue_too(case: Case, finding: Finding) -> bool:
+    """Whether `finding` is about a topology domain, and Kueue admits the job only once a domain has room."""
+    if not (isinstance(finding.shortage, NodeShortage) and finding.shortage.topology):
+        return False
+    queued = queued_workload(case)
+    return queued is not None and queued.admission.no_topology
 
 
 def _restricting_flavors(case: Case) -> str:
