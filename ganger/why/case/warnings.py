@@ -170,7 +170,9 @@ def _workload_warnings(case: Case, workload: Mapping[str, Any]) -> Iterator[Obje
         admitted.get("status") == "True",
     )
     since = quote_condition(admitted, "kueue").said.since if is_admitted else 0
-    yield from _event_warnings(ref, case.kube_events_about(metadata["uid"]), since=since)
+    events = case.kube_events_about(metadata["uid"])
+    current = (each for each in events if not _is_earlier_refusal(each, workload))
+    yield from _event_warnings(ref, current, since=since)
     # NoReservation only repeats that it waits for quota. Before its admission, it has no Pods to be ready.
     conditions = (
         each
@@ -178,6 +180,19 @@ def _workload_warnings(case: Case, workload: Mapping[str, Any]) -> Iterator[Obje
         if each.said.reason != "NoReservation" and (is_admitted or each.type != "PodsReady")
     )
     yield from _condition_warnings(ref, conditions)
+
+
+def _is_earlier_refusal(event: Quoted, workload: Mapping[str, Any]) -> bool:
+    """Whether Kueue has changed its answer since `event`.
+
+    Kueue writes each refusal to the condition QuotaReserved, and then to an Event with the same reason. The
+    times do not show which is newer. Source: Kueue 0.19, requeueAndUpdate.
+    """
+    condition = condition_of(workload, "QuotaReserved")
+    if not condition.get("message") or event.message == condition["message"]:
+        return False
+    is_refused = condition.get("status") == "False"
+    return event.reason == "Pending" or (is_refused and event.reason == condition.get("reason"))
 
 
 def _all_groups_of_job(case: Case) -> list[Group]:
