@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Fix
+from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
@@ -270,6 +270,9 @@ class UncoveredResourceCheck(Check):
         ]
         clauses += _limit_range_default_clauses(case, names)
         remedies = list(switch_queue_remedies(queued))
+        if not remedies and _needs_another_queue(queued, queue, names):
+            advice = f"submit it to a queue that covers {', '.join(names)}; ask an admin for a LocalQueue"
+            remedies.append(Remedy(kind=Fix.USE_QUEUE, phrase=(advice,)))
         if groups := editable_resource_groups(queued, queue.node):
             groups[0]["coveredResources"] += names
             for flavor in groups[0]["flavors"]:
@@ -280,6 +283,17 @@ class UncoveredResourceCheck(Check):
             phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
             remedies.append(set_resource_groups_remedy(Fix.COVER_RESOURCE, phrase, queue.node, groups))
         yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
+
+
+def _needs_another_queue(queued: QueuedWorkload, queue: ClusterQueue, names: tuple[str, ...]) -> bool:
+    """Whether no node of the flavors of `queue` has the resources `names`, and another queue covers them."""
+    flavors = (flavor for group in queue.groups for flavor in group.flavors)
+    nodes = (node for flavor in flavors for node in queued.queues.nodes_of_flavor(flavor))
+    if any(all(int(node.allocatable.get(name, 0)) for name in names) for node in nodes):
+        return False
+    queues = queued.objects.cluster_queues.values()
+    covered = ({name for group in each.groups for name in group.resources} for each in queues)
+    return any(each.issuperset(names) for each in covered)
 
 
 def _limit_range_default_clauses(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
