@@ -22,7 +22,6 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDel
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.kueue import DEACTIVATED
 from ganger.domain.workloads.jobs.job_kind import JOB_KIND
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
@@ -30,6 +29,7 @@ from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, pars
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, has_only_conditions
+from ganger.domain.workloads.reporters.disruptions import DEACTIVATED
 from ganger.domain.workloads.reporters.kubelet import HOOK
 from ganger.store.chain import StoredEvent
 from ganger.store.log import PAGE

@@ -13,6 +13,7 @@ from ganger.domain.workloads.gang_systems.adapter import (
     PodSet,
     gang_size_annotation,
 )
+from ganger.domain.workloads.reporters.disruptions import DEACTIVATED
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Trimmed,
     TrimmedCondition,
@@ -35,8 +36,6 @@ WORKLOAD_NAME = "kueue.x-k8s.io/workload"
 GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
 GROUP_SIZE = "kueue.x-k8s.io/pod-group-total-count"
 MANAGED = "kueue.x-k8s.io/managed"
-DEACTIVATED = "Deactivated"
-"""The prefix of the reason of a Workload whose `spec.active` is false. Kueue adds its own cause, if any."""
 TIME_EXCEEDED = "DeactivatedDueToMaximumExecutionTimeExceeded"
 MORE_TIME_ADVICE = "submit it again with a higher value of the label kueue.x-k8s.io/max-exec-time-seconds"
 

@@ -10,6 +10,7 @@ from typing import Final
 
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import StatusCondition
+from ganger.domain.workloads.reporters.disruptions import DEACTIVATED
 from ganger.domain.workloads.reporters.kai import is_gated_by_queue
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
 
@@ -67,7 +68,7 @@ def is_eviction(verdict: VerdictObserved) -> bool:
 
 
 def is_deactivation(verdict: VerdictObserved) -> bool:
-    return verdict.reason.startswith("Deactivated") or verdict.message.startswith("The workload is deact")
+    return verdict.reason.startswith(DEACTIVATED) or verdict.message.startswith("The workload is deact")
 
 
 def awaits_preemption(verdict: VerdictObserved) -> bool:

@@ -30,6 +30,9 @@ from ganger.domain.workloads.reporters.kubelet import (
     parse_probe_kill,
 )
 
+DEACTIVATED: Final = "Deactivated"
+"""The prefix of the reason of a Workload whose `spec.active` is false. Kueue adds its own cause, if any."""
+
 KUEUE: Final = "kueue"
 
 _MANAGER: Final = "kube-controller-manager"
@@ -109,7 +112,7 @@ def parse_kueue_eviction(reason: str, said: Quoted) -> StopSign | None:
         uids = tuple(uid for uid in _KUEUE_UIDS.findall(said.message) if uid != "UNKNOWN")
         detail = StopDetail.RECLAIM if "within the cohort" in said.message else ""
         return replace(_sign(said, StopCause.PREEMPTED_BY_QUEUE, detail), by=KUEUE, preemptor=uids)
-    if reason == "Deactivated":
+    if reason == DEACTIVATED:
         return None
     return replace(_sign(said, StopCause.EVICTED_BY_QUEUE, reason.removeprefix("DeactivatedDueTo")), by=KUEUE)
 

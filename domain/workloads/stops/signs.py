@@ -29,6 +29,7 @@ from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters import disruptions, kubelet
+from ganger.domain.workloads.reporters.disruptions import DEACTIVATED
 from ganger.domain.workloads.trimming.verdicts import EVENT
 
 SubjectSign: TypeAlias = tuple[str, str, StopSign]
@@ -253,7 +254,7 @@ def _eviction_counts(status: ManifestSection) -> dict[StopCause, int]:
     for counter in status.at("schedulingStats").items_of("evictions"):
         reason = "DueTo".join(filter(None, (counter.text("reason"), counter.text("underlyingCause"))))
         count = counter.number("count", 0)
-        if count and reason != "Deactivated" and not disruptions.may_precede_admission(reason):
+        if count and reason != DEACTIVATED and not disruptions.may_precede_admission(reason):
             is_preemption = counter.text("reason") == "Preempted"
             cause = StopCause.PREEMPTED_BY_QUEUE if is_preemption else StopCause.EVICTED_BY_QUEUE
             counts[cause] = counts.get(cause, 0) + count

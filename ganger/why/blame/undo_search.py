@@ -175,7 +175,6 @@ class _BlameSearch:
         """Run the four steps. Return a minimal set of `candidates` whose undoing is enough, if any."""
         self._undone = frozenset()
         self._turning_points = []
-        self._trials_left = _MAX_TRIALS
         size = -(-len(candidates) // batches)
         for start in range(0, len(candidates), size):
             self._undo_unless_worse(candidates[start : start + size])
@@ -199,6 +198,7 @@ class _BlameSearch:
             others = [each for each in self._candidates if staying.isdisjoint(self._with_overwriting([each]))]
             if named.issuperset(others):
                 continue
+            self._trials_left = _MAX_TRIALS
             for index in self._find_needed(others, batches=1):
                 if index not in named:
                     contributors.add(index)

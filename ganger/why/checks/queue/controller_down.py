@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
-from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.jobs.operators import OPERATORS, OperatorSignature
 from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER
@@ -77,7 +76,11 @@ def _waits_for_kueue(case: Case) -> bool:
         return False
     if (queued := queued_workload(case)) is not None and not queued.has_reservation:
         return True
-    return case.unit is not None and isinstance(case.unit.reported.gating_system, Kueue)
+    if case.unit is None or case.unit.reported.gating_system is None:
+        return False
+    from ganger.domain.workloads.gang_systems.kueue import Kueue  # a simulated cluster loads no adapter
+
+    return isinstance(case.unit.reported.gating_system, Kueue)
 
 
 def _lacks_nodes(case: Case) -> bool:
