@@ -279,7 +279,7 @@ OTHER_FORMATS = {"yaml", "ganger.sources.reading.audit_logs"}
 CLUSTERS = ROOT / "examples" / "clusters"
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "spared"),
     [
