@@ -74,7 +74,7 @@ class SharedSearch:
     work: ChangesSearch | None
     place: Place
     scope: Hashable
-    """Searches of equal questions with an equal scope have the same answer."""
+    """Searches of equal questions with an equal scope have the same answer. None matches no new search."""
     position: int
     """It answers the questions up to this position. Damage can end its period earlier."""
     looked_at: int
@@ -291,6 +291,8 @@ class SharedSearches:
         with self._lock:
             if search.work is None:
                 return
+            if search.work.has_skipped_damage:
+                search.scope = None  # a repair changes the answer, but no position
             search.answer = answer
             search.error = error
             search.finished_at = self.now_us()

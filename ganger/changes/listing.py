@@ -153,6 +153,10 @@ class ChangesSearch:
         """The period of one operation begins earlier once the search has read that operation."""
         return self._found.period
 
+    @property
+    def has_skipped_damage(self) -> bool:
+        return bool(self._skipped)
+
     def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Changes:
         """Search until `is_late` returns True. `on_progress` is never called while a lock is held."""
         search = HarmSearch(self._sees, is_late, on_progress, self._past)

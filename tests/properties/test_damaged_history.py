@@ -252,6 +252,12 @@ def test_changes_calls_nothing_harmless_after_it_has_skipped_damage(whole):
     assert not any(each["tested"] for each in answer["operations"] if not each["hurt"])
 
 
+@pytest.mark.parametrize("name", ["incident"])
+def test_a_server_searches_for_changes_again_after_a_repair(whole):
+    questions = [Question("/ganger/v1/changes?since=1"), Question("/ui/changes?since=1")]
+    assert list(faults_with_damage(whole.path, 16, questions, whole.now, has_caches=False)) == []
+
+
 def faults_with_damage(path, position, questions, now, *, has_caches):
     with closing(Readers(path, now)) as readers:
         intact = {each: readers.ask(each.text) for each in questions}
