@@ -18,6 +18,7 @@ from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
+from ganger.why.checks.awaited.stalled_jobs import job_exists
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_runs.cron_jobs import active_cron_jobs
 from ganger.worker.batch import RequestOutcome
@@ -102,7 +103,8 @@ def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:
         return False
     if not (is_job or kind.name in SCHEDULED_KINDS):
         return True
-    pods = changed.for_other_job(Ref.parse(f"{kind.name}/{outcome.key}")).job.pods
+    job = Ref.parse(f"{kind.name}/{outcome.key}")
+    pods = changed.for_other_job(job).job.pods if job_exists(changed, job) else ()
     return all(pod_will_end(changed, pod) for pod in pods)
 
 

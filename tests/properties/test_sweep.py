@@ -29,6 +29,7 @@ SAMPLE = (
     SavedInput(DATA / "copies/waiting-gang.json.gz"),
     SavedInput(DATA / "saved_clusters/gangs/kai-dra-over-limit.json.gz"),
     SavedInput(DATA / "releases/c5d04ca0/window.jsonl.zst"),
+    SavedInput(DATA / "recordings/clusters/foreign/kai/gang-fits.jsonl"),
 )
 ABOUT_CLUSTER = (
     "why -A",

@@ -75,6 +75,7 @@ def _names_in_table(html: str, table: str) -> set[str]:
         st.tuples(st.sampled_from(sorted(WAYS)), st.sampled_from(sorted(PHASES))), min_size=1, max_size=5
     )
 )
+@example([("uinput", "failed")])
 @example([("whole", state) for state in PHASES])
 @example([(way, "partly") for way in WAYS])
 def test_figures_agree_with_tables_timeline_why_and_report(jobs: list[tuple[str, str]]) -> None:
@@ -93,10 +94,8 @@ def test_figures_agree_with_tables_timeline_why_and_report(jobs: list[tuple[str,
     tables = [_names_in_table(html, table) for table in ("waiting", "idle", "running")]
     assert tables == [waiting, idle, running]
 
-    assert (
-        f" {format_gpus(gpus['inUse'])} of {format_gpus(gpus['allocatable'])} GPU"
-        in text.partition("Filter")[0]
-    )
+    usage = f" {format_gpus(gpus['inUse'])} of {format_gpus(gpus['allocatable'])} GPU"
+    assert (usage in text.partition("Filter")[0]) is bool(gpus["allocatable"])
     shown = re.findall(r"(\S+) GPUs? requested and waiting", text) or ["0"]
     assert shown == [format_gpus(gpus["waiting"])]
     assert sum(job["waitingGpus"] for job in unstarted) == pytest.approx(gpus["waiting"], abs=1e-3)

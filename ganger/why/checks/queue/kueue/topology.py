@@ -98,7 +98,7 @@ def _empty_domain_capacities(queued: QueuedWorkload, pods: KueuePodSet, flavor: 
 def _domain_shortage(queued: QueuedWorkload) -> NodeShortage | None:
     """Count the room on the nodes. That needs a copy of the cluster, so the equal jobs of a list share it."""
     case, workload = queued.case, queued.workload
-    is_listed = case.shared is not None and not case.shared.for_headlines and case.forked_at is None
+    is_listed = case.shared is not None and case.forked_at is None
     if not (is_listed or queued.should_search_remedies):
         return None
     alike = _domain_shortage, workload.queue, repr(workload.pod_sets)
