@@ -15,7 +15,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import PersistentVolumeClaimAdded, PersistentVolumeClaimDeleted
+from ganger.domain.log.events import PersistentVolumeClaimAdded, PersistentVolumeClaimDeleted, PodAdded
 from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.creation.claim_limits import refused_claims
@@ -33,6 +33,7 @@ from ganger.whatif.unchecked import unchecked_queue_clauses
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.submitted_job import (
+    CheckedObjects,
     check_created_objects,
     findings_at_stages,
     needs_change_or_is_unknown,
@@ -40,7 +41,7 @@ from ganger.why.checks.submitted_job import (
 from ganger.why.trial.as_observed import observed_events_for
 from ganger.why.trial.editing import events_for_read_only_edit
 from ganger.why.trial.job_removal import pod_deleted_event
-from ganger.why.trial.job_submission import create_pods_with_gang
+from ganger.why.trial.job_submission import CreatedObjects, create_pods_with_gang
 from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -81,12 +82,15 @@ def admit_new_objects(
         # They come again, in turn.
         changed.cluster.append([pod_deleted_event(each) for each in checked], actor=USER)
     gated: list[Manifest] = []
+    members: list[Ref] = []
     submissions = [
-        _admit_pod(without, changed, pod, gated.append, passed_dry_run(_pod_ref(pod)))
+        _admit_pod(without, changed, pod, gated.append, members.append, passed_dry_run(_pod_ref(pod)))
         if may_submit()
         else Submission.skipped(_pod_ref(pod))
         for pod in pods[:MAX_SINGLE_PODS]
     ]
+    of_gangs = _check_whole_gangs(changed, members)
+    submissions = [_with_result_of_gang(each, of_gangs.get(each.ref)) for each in submissions]
     doubts = {
         Ref.parse(f"{POD.name}/{each.key}"): clause
         for each in new
@@ -124,10 +128,16 @@ def _apply_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> N
 
 
 def _admit_pod(
-    without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None], has_passed: bool
+    without: Fork,
+    fork: Fork,
+    written: Manifest,
+    gate: Callable[[Manifest], None],
+    defer: Callable[[Ref], None],
+    has_passed: bool,
 ) -> Submission:
     """Simulate a bare Pod's admission, and add it to the fork, or pass it to `gate` if Kueue gates it.
 
+    `defer` gets a Pod that names a gang of Volcano or KAI, whose other members may be yet to come.
     After a server dry run (`has_passed`), only ResourceQuotas are checked: that run ignored the other new
     Pods.
     """
@@ -148,7 +158,11 @@ def _admit_pod(
     if kueue.queue_name_of(pod) and has_cluster_queues(state):
         gate(kueue.with_admission_gate(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
-    created = check_created_objects(case, create_pods_with_gang(case.trial(), pod, [pod], 1))
+    objects = create_pods_with_gang(case.trial(), pod, [pod], 1)
+    if objects.has_gang_queue and _joins_existing_group(fork, objects):
+        defer(ref)
+        objects = objects._replace(has_gang_queue=False)
+    created = check_created_objects(case, objects)
     findings = created.findings
     if created.blocked is None:
         planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).events_for_pod(
@@ -167,6 +181,27 @@ def _admit_pod(
     of_queues = unchecked_queue_clauses(after, pod, kueue.queue_name_of(pod), is_queued=False)
     doubt = created.doubt or next(of_queues, "")
     return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=created.blocked)
+
+
+def _joins_existing_group(fork: Fork, objects: CreatedObjects) -> bool:
+    return any(isinstance(each, PodAdded) and each.group in fork.state.groups for each in objects.steps[-1])
+
+
+def _check_whole_gangs(fork: Fork, members: Sequence[Ref]) -> dict[Ref, CheckedObjects]:
+    """Return what Volcano or KAI makes of each new member. The blocked members leave the fork."""
+    if not members:
+        return {}
+    state = fork.state.fork(share_pods=False)  # the Case of a blocked member must keep its Pods
+    cases = (dataclasses.replace(case_in_fork(fork, ref), state=state) for ref in members)
+    nothing_more = CreatedObjects([[]], has_gang_queue=True)
+    checked = {case.ref: check_created_objects(case, nothing_more) for case in cases}
+    if blocked := [fork.state.pods[ref.key] for ref in members if checked[ref].blocked is not None]:
+        fork.cluster.append([pod_deleted_event(pod) for pod in blocked], actor=USER)
+    return checked
+
+
+def _with_result_of_gang(submission: Submission, gang: CheckedObjects | None) -> Submission:
+    return submission if gang is None else submission._replace(findings=gang.findings, blocked=gang.blocked)
 
 
 def _may_block_at_scheduling(finding: Finding) -> bool:

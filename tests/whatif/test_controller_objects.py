@@ -123,6 +123,35 @@ def test_kueue_admits_single_pods_in_turn_and_a_group_as_a_whole(submit, grouped
     assert [each.starts for each in submit(cluster_of(*kueue(4)), *pods)] == starts
 
 
+@pytest.mark.parametrize(
+    ("minimum", "count", "gpus", "limit", "starts"),
+    [
+        pytest.param(3, 3, 1, 4, True, id="it fits"),
+        pytest.param(3, 2, 1, 4, False, id="too few Pods"),
+        pytest.param(3, 3, 2, 4, False, id="over the limit together"),
+        pytest.param(3, 3, 8, 99, False, id="too few nodes"),
+    ],
+)
+def test_volcano_judges_the_single_pods_of_a_gang_together(submit, minimum, count, gpus, limit, starts):
+    gang = thing(VOLCANO, "PodGroup", "gang", {"minMember": minimum, "queue": "small"})
+    member = {"scheduler": "volcano", "annotations": {"scheduling.k8s.io/group-name": "gang"}}
+    pods = (lone_pod(f"p{number}", gpus, **member) for number in range(count))
+
+    found = submit(cluster_of(*volcano_queues(limit), gang | {"status": {"phase": "Inqueue"}}), *pods)
+
+    assert [each.starts for each in found] == [starts] * count
+    assert {verdict([each])[1] == "scheduling.minimum" for each in found} == {count < minimum}
+
+
+def test_a_volcano_pod_group_that_comes_with_its_pods_leaves_only_its_quota_open(submit):
+    member = {"scheduler": "volcano", "annotations": {"scheduling.k8s.io/group-name": "gang"}}
+    gang = thing(VOLCANO, "PodGroup", "gang", {"minMember": 2})
+
+    found = submit(cluster_of(*volcano_queues(4)), gang, *(lone_pod(name, 1, **member) for name in "ab"))
+
+    assert [each.not_judged.endswith("the quota of its queue may decide") for each in found] == [True, True]
+
+
 def test_single_pod_is_checked_against_resource_quota_and_volcano_queue(submit):
     quota = thing("v1", "ResourceQuota", "gpus", {"hard": {f"requests.{GPU}": "4"}})
     quota["status"] = {"hard": quota["spec"]["hard"], "used": {f"requests.{GPU}": "0"}}
