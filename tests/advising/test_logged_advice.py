@@ -1,13 +1,10 @@
 """The list of ganger's decisions."""
 
-import pytest
-
 from ganger.advising.logged_advice import newest_decisions
 from ganger.store.log import ATTEMPT, EventLog
 from support.running.binding_world import BindingWorld
 
 
-@pytest.mark.slow
 def test_newest_decisions_of_a_scheduler_are_its_latest_attempt_events(store):
     world = BindingWorld(EventLog(store, "default"), {"n": 1})
     for name in "abc":

@@ -1,14 +1,11 @@
 """Advice and disagreements over HTTP."""
 
-import pytest
-
 from ganger.store.engine import Store
 from support.objects.build import node, pod
 from support.running.advising import Advising, refused
 from support.running.api_world import Api
 
 
-@pytest.mark.slow
 def test_routes_and_pages_show_advice(sqlite_store: Store, api: Api) -> None:
     record = Advising(sqlite_store, node("n1"))
     record.see(refused(pod("small")), refused(pod("big", cpu="9")))

@@ -1,7 +1,5 @@
 """The example bodies in the OpenAPI document."""
 
-import pytest
-
 from support.running.api_world import GROUPS, NODES, PODS, Api
 
 
@@ -15,7 +13,6 @@ def examples_of(api: Api) -> dict[str, dict[str, object]]:
     }
 
 
-@pytest.mark.slow
 def test_each_openapi_example_body_is_accepted_without_a_warning(api: Api) -> None:
     examples = examples_of(api)
     assert {NODES, GROUPS, PODS} <= examples.keys()
@@ -24,7 +21,6 @@ def test_each_openapi_example_body_is_accepted_without_a_warning(api: Api) -> No
         assert (reply.status_code, reply.headers.get("warning")) == (201, None), reply.text
 
 
-@pytest.mark.slow
 def test_posting_the_openapi_examples_creates_a_gang_that_is_bound(api: Api) -> None:
     examples = examples_of(api)
     for path in (NODES, GROUPS, PODS, PODS):

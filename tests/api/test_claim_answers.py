@@ -21,7 +21,7 @@ SPREAD = """
 """.split()
 
 
-@pytest.mark.slow(ci_one_in=9)
+@pytest.mark.slow(one_in=9, ci_one_in=9)
 @pytest.mark.parametrize("scenario", SPREAD)
 def test_why_map_page_and_cli_agree_with_state_after_a_claim_scenario(
     api: Api,
@@ -64,7 +64,6 @@ def _check_pod(pod: Pod, answer: dict[str, Any]) -> None:
         assert is_counted_rack or "claim " in cause.lower()
 
 
-@pytest.mark.slow
 def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
     gang = group("g", 1), disk_user("p", "x", group="g")
     api.served.cluster.apply([*GPU_NODE, delayed_class("broken"), disk_claim("x", "broken"), *gang])
@@ -90,7 +89,6 @@ def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
     assert (int(row["Created"]), int(row["Bound"])) == (1, 0)
 
 
-@pytest.mark.slow
 def test_why_gives_a_cause_not_a_wait_for_a_preemption_without_victims(
     api: Api, sqlite_store: Store, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

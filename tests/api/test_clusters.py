@@ -57,7 +57,6 @@ def test_a_cluster_that_is_damaged_does_not_stop_the_others(store: Store) -> Non
         assert clusters.workers.ended.keys() == {"east"}
 
 
-@pytest.mark.slow
 def test_closed_server_aborts_loading_a_cluster_with_a_long_log(store: Store) -> None:
     EventLog(store, "long").append(drafts(10_000), at=VIRTUAL_START_US)
     clusters = Clusters(store, "default", clock=SystemClock, work=False)

@@ -74,7 +74,6 @@ def test_history_has_the_changed_field_and_no_counters(recorded, name, expected)
     assert [item.text for item in story.items[1:]] == [update.summary]
 
 
-@pytest.mark.slow
 def test_a_server_gives_the_version_before_a_late_start(recorded):
     queue = NameQuery(("clusterqueue/main",), "default", only=False)
     with listening(recorded.app) as url:

@@ -14,7 +14,6 @@ from support.running.api_world import GANGER_V1, NODES, PODS, Api
 PAGE = (REPO / "docs/reference/api.md").read_text(encoding="utf-8")
 
 
-@pytest.mark.slow
 def test_api_docs_mention_only_routes_that_exist(api: Api) -> None:
     named = set(re.findall(r"`(/[\w/.]+)`", PAGE.partition("<!-- end -->")[2])) - {
         GANGER_V1,

@@ -79,7 +79,6 @@ def test_metrics_count_the_failure_until_a_check_succeeds(api, cluster, errors):
     assert [job.code for job in by_cause.refresh_jobs()] == [other.code] * 2
 
 
-@pytest.mark.slow
 def test_command_and_agent_show_the_failure(errors, capsys):
     assert run(["why", "-A", "-f", str(KUEUE)]) == 1
     assert SUMMARY in capsys.readouterr().out

@@ -162,7 +162,6 @@ def test_invalid_history_query_returns_400_naming_the_parameter(api, query):
     assert query.partition("=")[0] in message
 
 
-@pytest.mark.slow
 def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
     waited.served.cluster.apply([pod("zzwaits", cpu="500", namespace="other"), pod("mine", cpu="500")])
     _wait(waited, 1)

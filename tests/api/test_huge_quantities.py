@@ -44,7 +44,7 @@ def _ask_all_questions(api):
     return {each["job"]["name"]: each["outlook"] for each in jobs}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("resource", "amount"), [("memory", "8Ei"), ("memory", "1e30"), ("cpu", "4Ei"), ("nvidia.com/gpu", "8Ei")]
 )
@@ -72,7 +72,7 @@ def test_policy_gpu_reserves_nodes_beside_a_hugely_overcommitted_node(api):
     assert "g" in _ask_all_questions(api)
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=20, ci_one_in=3)
 @pytest.mark.parametrize(("saved", "where"), list(product(["kueue", "volcano", "no-pods"], FIELDS)))
 def test_real_cluster_with_huge_quantities_is_explained(api, tmp_path, saved, where):
     objects = json.loads((REPO / "examples" / "clusters" / f"{saved}.json").read_text())

@@ -73,7 +73,6 @@ def test_event_list_has_kind_api_version_and_resource_version(told: Api) -> None
     assert body["metadata"] == {"resourceVersion": str(told.served.cluster.state.position)}
 
 
-@pytest.mark.slow
 def test_paginated_event_list_is_a_consistent_snapshot(told: Api) -> None:
     whole = told.get(f"{CORE}/events")["items"]
     first = told.get(f"{CORE}/events?limit=3")

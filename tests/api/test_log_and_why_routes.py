@@ -27,7 +27,7 @@ def _types(body: Any) -> list[str]:
     return [item["event"]["type"] for item in body["items"]]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_why_queue_and_history_track_gang_from_unschedulable_to_deleted(rejected: Api) -> None:
     api = rejected
     assert api.get(f"{GANG}/why")["lane"] == "backoff"
@@ -131,7 +131,6 @@ def test_history_is_filtered_by_since_until_after_and_limit(api: Api) -> None:
     assert positions("after=1&limit=1") == [2]
 
 
-@pytest.mark.slow
 def test_unchanged_history_returns_304_for_a_matching_etag(rejected: Api) -> None:
     path = f"{GANG}/history"
     tag = rejected.client.get(path).headers["etag"]

@@ -138,7 +138,6 @@ def test_idle_log_stream_sends_a_heartbeat(sqlite_store: Store, monkeypatch: pyt
     clusters.close()
 
 
-@pytest.mark.slow
 def test_log_stream_resumes_after_a_database_outage(
     postgres: Postgres, postgres_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

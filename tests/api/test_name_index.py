@@ -28,7 +28,6 @@ def _entries(index: NameIndex, name: str) -> list[bool]:
     ]
 
 
-@pytest.mark.slow
 def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
     gone, stays = (refused(pod(name, namespace=f"{name}-team"), f"{name}-said") for name in ("gone", "stays"))
     record = Advising(sqlite_store, gone, stays)

@@ -13,8 +13,6 @@ from support.running.api_world import GANGER_V1, Api
 from support.running.observed import added, observed
 from support.running.record_writing import NOW, seen
 
-pytestmark = pytest.mark.slow
-
 MINUTE = 60 * SECOND
 GANG = "namespaces/default/podgroups/g"
 OBJECTS = [node("n", gpu=1), group("g", 1), pod("g-0", gpu=8, group="g")]
@@ -51,6 +49,7 @@ def _page_text(api: Api, path: str) -> str:
     return Page(api.client.get(path).raise_for_status().text).text
 
 
+@pytest.mark.slow
 def test_answers_of_a_simulation_follow_the_clock_without_new_events(api: Api) -> None:
     api.served.cluster.apply(OBJECTS)
     api.settle()
@@ -68,6 +67,7 @@ def test_story_on_a_page_of_the_past_counts_until_the_time_of_the_page(api: Api)
     assert summary in _page_text(api, f"/ui/{GANG}?at={rfc3339(NOW + 5 * MINUTE)}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("says_stop", [True, False], ids=["stopped", "killed"])
 def test_answers_of_a_record_end_where_its_recorder_stopped_and_say_so(api: Api, says_stop: bool) -> None:
     _record_for_eight_minutes(api, says_stop=says_stop)
@@ -91,6 +91,7 @@ def test_clock_runs_between_heartbeats_but_not_after_a_stop(api: Api, says_stop:
     assert present_time(api.served.cluster) == NOW + 8 * MINUTE + seconds * SECOND
 
 
+@pytest.mark.slow
 def test_present_moves_on_when_the_recorder_returns(api: Api) -> None:
     writer = _record_for_eight_minutes(api)
     api.clock.advance_to(NOW + 20 * MINUTE)

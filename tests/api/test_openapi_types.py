@@ -105,7 +105,6 @@ def test_log_events_of_every_type_validate_against_the_openapi_schema(
     assert _event_errors(document, items) == []
 
 
-@pytest.mark.slow
 def test_events_of_earlier_versions_validate_against_the_schema(api: Api, document: Json) -> None:
     older = {}
     for file in sorted((DATA / "releases").glob("*/*.jsonl.zst")):
@@ -122,7 +121,6 @@ def test_events_of_earlier_versions_validate_against_the_schema(api: Api, docume
     assert _event_errors(document, items) == []
 
 
-@pytest.mark.slow
 def test_events_redacted_for_a_tenant_validate_against_the_schema(
     api: Api, document: Json, tmp_path: Path
 ) -> None:
@@ -193,7 +191,6 @@ def _reachable(document: Json, start: Any) -> Json:
     return found
 
 
-@pytest.mark.slow
 def test_every_field_of_history_why_and_report_is_described(document: Json) -> None:
     paths = document["paths"].items()
     answers = [each["get"]["responses"] for path, each in paths if re.search("/(history|why|report)$", path)]
@@ -236,7 +233,6 @@ def test_event_payload_schema_gets_a_suffix_if_a_response_has_its_name(document:
 # A generated client
 
 
-@pytest.mark.slow
 def test_no_array_schema_has_a_boolean_as_its_items(document: Json) -> None:
     """openapi-python-client refuses a whole document with such a schema."""
     assert [each for each in _objects_in(document) if isinstance(each.get("items"), bool)] == []

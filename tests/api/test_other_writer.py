@@ -51,7 +51,6 @@ def test_every_route_reflects_events_appended_by_another_process(
     assert behind == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", [f"{GANGER_V1}/%s/why", f"{GANGER_V1}/%s/history", "/ui/%s"])
 def test_first_request_finds_a_job_that_another_process_has_just_recorded(
     api: Api, sqlite_store: Store, route: str

@@ -67,7 +67,6 @@ def test_the_chart_of_a_page_takes_since_and_until(hourly: Api) -> None:
     assert 'since: Invalid value: "2x"' in unescape(hourly.client.get("/ui?since=2x").text)
 
 
-@pytest.mark.slow
 def test_report_page_accepts_durations_with_or_without_minus(hourly: Api) -> None:
     def figures(query: str) -> list[str]:
         return re.findall(r"/ganger/v1/report\?[^\"]+", hourly.client.get(f"/ui/report?{query}").text)
@@ -75,7 +74,6 @@ def test_report_page_accepts_durations_with_or_without_minus(hourly: Api) -> Non
     assert figures("since=2h&until=1h") == figures("since=-2h&until=-1h") != []
 
 
-@pytest.mark.slow
 def test_search_treats_3d_without_minus_as_a_name_not_a_duration(hourly: Api) -> None:
     hourly.post(PODS, pod("render-3d"))
     assert hourly.client.get("/ui/find?object=3d").url.path.endswith("/pods/render-3d")

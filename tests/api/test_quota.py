@@ -152,7 +152,6 @@ def test_cohorts_with_a_parent_cycle_get_a_note_and_no_quota_numbers(api, tmp_pa
     assert "no figures" in Page(api.client.get("/ui/quota").text).text
 
 
-@pytest.mark.slow
 def test_deleted_jobs_preemption_and_earlier_quota_use_remain_queryable(api, tmp_path):
     before, after = (_objects("preempts-newest", moment) for moment in ("before", "after"))
     jobs = [each for each in after if each["kind"] in ("Job", "Workload")]

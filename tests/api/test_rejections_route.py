@@ -68,7 +68,6 @@ def test_bad_input_is_refused_with_its_rule(api, query, code, message):
     assert message in actual_message
 
 
-@pytest.mark.slow
 def test_pruned_period_says_so(api, record):
     ours, theirs = api.get(ROUTE)["items"]
     prune(record.cluster, theirs["position"] - 1)
@@ -117,7 +116,6 @@ def test_rejections_past_the_deadline_stay_in_lists_and_counts(api):
         assert "jobs" not in counts
 
 
-@pytest.mark.slow
 def test_tenant_gets_the_cause_that_why_gives_it(api, tmp_path):
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]})
     (item,) = api.get(f"{ROUTE}?explain=true", **bearer("ada"))["items"]

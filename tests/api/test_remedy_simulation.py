@@ -44,7 +44,6 @@ def _whatif_pages(api: Api, path: str) -> dict[str, str]:
     return {link.partition("change=")[2]: Page(api.client.get(link).text).text for link in links}
 
 
-@pytest.mark.slow
 def test_whatif_route_compares_outcomes_with_and_without_the_remedy(api: Api, at: int) -> None:
     head = api.served.cluster.log.head()
     tried = api.get(f"{GANGER_V1}{GANG}/whatif?at={at}&change=raisePriority")

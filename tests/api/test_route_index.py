@@ -8,7 +8,6 @@ from support.running.api_world import GANGER_V1, PODS, Api
 GANG = "namespaces/ml/podgroups/train"
 
 
-@pytest.mark.slow
 def test_the_index_lists_what_the_openapi_document_has(api: Api) -> None:
     documented = {
         (method.upper(), path): [

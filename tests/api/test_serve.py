@@ -82,7 +82,6 @@ def test_acknowledged_writes_survive_a_server_kill(tmp_path: Path) -> None:
         assert server.stop() == 0
 
 
-@pytest.mark.slow
 def test_sigterm_right_after_startup_stops_the_server_with_exit_0(tmp_path: Path) -> None:
     with start_server(tmp_path) as process:
         try:
@@ -109,7 +108,6 @@ def test_signal_stops_the_server_cleanly_despite_an_open_log_stream(tmp_path: Pa
         server.follow_until("PodBound")
 
 
-@pytest.mark.slow
 def test_allowed_host_option_admits_only_those_hosts_and_localhost(tmp_path: Path) -> None:
     names = ("--allowed-host", "ganger.example.com", "--allowed-host", "gpu-box")
     with serving(tmp_path, "--no-worker", *names) as server:
@@ -149,7 +147,6 @@ def test_corrupt_log_makes_serve_exit_2_naming_the_position(tmp_path: Path) -> N
     assert "Traceback" not in told
 
 
-@pytest.mark.slow
 def test_port_in_use_makes_serve_exit_2_without_a_traceback(tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as server:
         process = start_server(tmp_path, "--no-worker", "--port", str(server.client.base_url.port))
@@ -159,7 +156,6 @@ def test_port_in_use_makes_serve_exit_2_without_a_traceback(tmp_path: Path) -> N
     assert "Traceback" not in told
 
 
-@pytest.mark.slow
 def test_database_outage_is_reported_with_the_password_masked(tmp_path, postgres, postgres_url):
     database = postgres_url.partition("?")[0].rpartition("/")[2]
     with serving(tmp_path, store=f"{postgres_url}&password=hunter2&sslpassword=hunter2") as server:

@@ -28,8 +28,6 @@ from support.stores.restoring import backed_up
 
 CHANGES = f"{GANGER_V1}/changes"
 
-pytestmark = pytest.mark.slow
-
 
 def change(api, *manifests):
     api.served.cluster.apply(manifests)
@@ -114,6 +112,7 @@ def test_answer_is_that_of_the_command_and_is_reused_only_for_the_same_moment(ap
     assert ask(api)["isCutShort"]
 
 
+@pytest.mark.slow
 def test_answer_that_is_older_than_its_question_says_so_or_is_searched_again(api, held):
     first = start(api, held)["progress"]["asked"]
     add_event(api)
@@ -149,6 +148,7 @@ def test_request_that_joins_an_older_search_waits_for_a_search_of_its_own_moment
     assert (answer["until"]["position"], answer["unexamined"]) == (api.served.cluster.position, [])
 
 
+@pytest.mark.slow
 def test_waiting_requests_share_one_search_and_hold_no_slot(api, held):
     start(api, held)
     api.app.state.slots.questions = ConcurrencyLimit(made=1, waiting=100)
@@ -175,6 +175,7 @@ def test_search_ends_a_minute_after_its_last_request(api, held):
     assert not ask(api, deadline=50)["isCutShort"]
 
 
+@pytest.mark.slow
 def test_only_an_abandoned_search_makes_room(api, held, monkeypatch):
     monkeypatch.setattr(shared_searches, "MAX_OF_ONE_READER", 1)
     start(api, held)
@@ -190,6 +191,7 @@ def test_only_an_abandoned_search_makes_room(api, held, monkeypatch):
     assert len(held.threads) == 4, "only one answer was kept"
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("error", "code"), [(Expired("pruned"), 410), (KeyError("zzpod"), 500)])
 def test_error_of_a_search_reaches_its_reader_once(api, held, error, code):
     start(api, held)
@@ -245,6 +247,7 @@ def test_prune_during_a_search_is_named(api, held):
     assert "were pruned" in " ".join(ask(api)["unexamined"])
 
 
+@pytest.mark.slow
 def test_tenant_joins_only_its_own_search_and_only_with_the_same_rights(api, held, tmp_path):
     users = {"root": ["*"], "ada": ["lab", "zzteam"], "bob": ["lab", "zzteam"]}
     require_tokens(api, tmp_path, **{user: {"namespaces": names} for user, names in users.items()})
@@ -276,6 +279,7 @@ def test_search_gives_way_but_never_while_it_has_the_lock_of_the_cluster(api, he
     assert had_lock == {False}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("path", ["/ui/changes?since=2 hours ago", "/ui/changes/3"])
 def test_page_shows_the_progress_and_then_the_answer_with_its_time(api, held, path):
     api.clusters.searches.page_patience_s = 0
@@ -296,6 +300,7 @@ def test_page_shows_the_progress_and_then_the_answer_with_its_time(api, held, pa
     assert len(held.threads) == 1
 
 
+@pytest.mark.slow
 def test_browser_follows_the_search_in_place(api, held, chromium):
     def serve(route):
         if "asked=" in route.request.url:

@@ -163,7 +163,6 @@ def test_long_lists_have_slots_of_their_own(api: Api, monkeypatch: pytest.Monkey
     assert {path: api.client.get(path).status_code for path in short} == dict.fromkeys(short, 200)
 
 
-@pytest.mark.slow
 def test_a_cluster_that_takes_long_to_open_delays_no_other(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     api.post(NODES, node("n"))
     asked, go_on = Semaphore(0), Event()

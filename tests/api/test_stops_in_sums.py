@@ -62,7 +62,6 @@ def preempted(running):
     return running
 
 
-@pytest.mark.slow
 def test_a_gang_waits_while_it_is_below_a_raised_minimum(running):
     running.served.cluster.apply([group("g", 3), pod("c", cpu="1", group="g")])
     pass_minutes(running, 60)
@@ -71,7 +70,6 @@ def test_a_gang_waits_while_it_is_below_a_raised_minimum(running):
     )
 
 
-@pytest.mark.slow
 def test_story_and_report_agree(preempted):
     story = story_of(preempted)
     assert story.summary.startswith("waited 30m, and has run 2 times, for at least 45m in all")
@@ -84,14 +82,12 @@ def test_story_and_report_agree(preempted):
     assert list(map(float, gang[22:25])) == [1, pytest.approx(0.5, abs=0.001), 1]
 
 
-@pytest.mark.slow
 def test_a_story_hides_a_preemptor_that_the_reader_may_not_see(preempted):
     story = story_of(preempted, sees=lambda subject: not subject.endswith("/hot"))
     assert len(story.stops) == 1
     assert "hot" not in repr(story)
 
 
-@pytest.mark.slow
 def test_the_pages_show_the_stop(preempted):
     gang = Page(preempted.client.get("/ui/namespaces/default/podgroups/g").text).text
     assert "first Pod" in gang

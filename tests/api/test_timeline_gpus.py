@@ -34,7 +34,6 @@ def test_timeline_reports_physical_cards_beside_time_sliced_resources(sliced: Ap
     assert last["resources"]["nvidia.com/gpu"] == {"allocatable": 8, "inUse": 1, "waiting": 8}
 
 
-@pytest.mark.slow
 def test_home_page_chart_defaults_to_physical_gpu_cards(sliced: Api) -> None:
     assert "0.25 of 2 GPU cards in use, 2 waiting" in sliced.client.get("/ui").text
     assert "1 of 8 GPUs in use, 8 waiting" in sliced.client.get("/ui?resource=nvidia.com/gpu").text
@@ -48,7 +47,6 @@ def test_text_timeline_shows_gpu_cards_only_if_they_differ_from_resources(phases
     assert ("GPU cards  0 of 8 in use, 6 waiting" in render_timeline(found).plain) is is_shown
 
 
-@pytest.mark.slow
 def test_costly_gpu_series_is_omitted_until_requested_once(
     sliced: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -63,7 +61,6 @@ def test_costly_gpu_series_is_omitted_until_requested_once(
     assert "gpus" in sliced.get(f"{GANGER_V1}/timeline")["moments"][-1]
 
 
-@pytest.mark.slow
 def test_note_on_unknown_vgpu_share_appears_only_while_its_node_exists(api: Api) -> None:
     virtual = node("n1")
     virtual["status"]["allocatable"]["volcano.sh/vgpu-number"] = "10"

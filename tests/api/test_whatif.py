@@ -72,7 +72,6 @@ def test_whatif_node_deletion_orphans_a_pod_and_puts_gang_below_minimum(full: Ap
     assert found["taintEvictions"] == []
 
 
-@pytest.mark.slow
 def test_whatif_save_stores_the_fork_as_a_new_cluster_once(full: Api) -> None:
     _ask(full, {"apply": [node("n2", cpu="1")], "save": "try"})
 
@@ -135,7 +134,6 @@ def _jobs(number: int, pods: int) -> list[Any]:
     return [batch_job(f"j{index}", parallelism=pods, template=template) for index in range(number)]
 
 
-@pytest.mark.slow
 def test_whatif_refuses_jobs_with_too_many_pods_in_all(full: Api) -> None:
     reply = full.client.post(f"{GANGER_V1}/whatif", json={"apply": _jobs(51, 20_000)})
     assert reply.status_code == 400

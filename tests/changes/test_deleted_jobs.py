@@ -51,7 +51,6 @@ def test_only_an_unfinished_job_of_that_namespace_is_hurt(tmp_path, namespace, p
     assert (answer.any_hurt, answer.unexamined, harms(hidden)) == (is_hurt, (), [])
 
 
-@pytest.mark.slow
 def test_deletion_that_was_recorded_late_is_neither_blamed_nor_cleared(tmp_path):
     with observed(tmp_path, deletion_of("team", "Running", recorded_after=600)) as cluster:
         answer = list_changes(cluster)
@@ -78,7 +77,6 @@ def watch_of(steps):
     return [*added(NODE, TEAM, JOB, pod("a", JOB, "Running")), *later]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "is_hurt", "is_open"),
     [
@@ -96,7 +94,6 @@ def test_deletion_is_one_operation_that_hurts_only_the_jobs_which_it_ends(tmp_pa
     assert (answer.any_hurt, bool(answer.unexamined)) == (is_hurt, is_open)
 
 
-@pytest.mark.slow
 def test_harm_is_in_the_period_in_which_the_jobs_were_deleted(tmp_path):
     with observed(tmp_path, watch_of("mark end")) as cluster:
         *_, mark, end = (Moment(each.position, each.at) for each in cluster.log.history("Namespace/team"))
@@ -105,7 +102,6 @@ def test_harm_is_in_the_period_in_which_the_jobs_were_deleted(tmp_path):
         assert harms(list_changes(cluster, end)) == []
 
 
-@pytest.mark.slow
 def test_pod_that_ends_within_its_grace_period_was_deleted(tmp_path):
     bare = with_metadata(pod("bare", JOB, "Running"), ownerReferences=[], labels={})
     marked = with_metadata(bare, deletionTimestamp=after(30), deletionGracePeriodSeconds=30)

@@ -34,7 +34,6 @@ def victims(operations):
     return [(each.position, [job.job for job in each.hurt]) for each in operations]
 
 
-@pytest.mark.slow
 def test_harmless_operations_are_only_counted_unless_asked_for(record):
     answer = list_changes(record.cluster)
     assert victims(answer.operations) == [(record.loss, ["Pod/default/whole"])]
@@ -45,7 +44,6 @@ def test_harmless_operations_are_only_counted_unless_asked_for(record):
     assert (len(everything.operations), everything.other_operations) == (2, 0)
 
 
-@pytest.mark.slow
 def test_job_that_an_earlier_operation_blocks_is_not_called_unexplained(record):
     record.wait(2 * DAY_US)
 
@@ -55,7 +53,6 @@ def test_job_that_an_earlier_operation_blocks_is_not_called_unexplained(record):
     assert [each.job for each in answer.unexplained] == ["Pod/other/huge"]
 
 
-@pytest.mark.slow
 def test_dip_does_not_hurt_a_job_that_the_earlier_loss_blocks(record):
     for gpus in (0, 7):
         record.wait(600 * SECOND)
@@ -64,7 +61,6 @@ def test_dip_does_not_hurt_a_job_that_the_earlier_loss_blocks(record):
     assert victims(list_changes(record.cluster).operations) == [(record.loss, ["Pod/default/whole"])]
 
 
-@pytest.mark.slow
 def test_earlier_operation_has_the_victim_that_was_deleted_in_the_period(record):
     record.wait(2 * DAY_US)
     record.delete(pod("whole", gpu=8))
@@ -72,7 +68,6 @@ def test_earlier_operation_has_the_victim_that_was_deleted_in_the_period(record)
     assert victims(list_changes(record.cluster).earlier_operations) == [(record.loss, ["Pod/default/whole"])]
 
 
-@pytest.mark.slow
 def test_one_operation_has_its_changes_and_remedies_whatever_its_age(record):
     record.wait(2 * DAY_US)
 
@@ -81,7 +76,6 @@ def test_one_operation_has_its_changes_and_remedies_whatever_its_age(record):
     assert operation.hurt[0].remedy.proved
 
 
-@pytest.mark.slow
 def test_position_of_no_operation_and_a_negative_period_are_refused(record):
     with pytest.raises(NotFound, match="no operation has a change at position 1;"):
         list_changes(record.cluster, position=1)
@@ -147,7 +141,6 @@ def test_gap_is_only_a_note_if_its_changes_were_recorded_late(record, lost, is_o
     assert named == ([1, 0] if lost or is_open else [0, 1])
 
 
-@pytest.mark.slow
 def test_prune_in_the_period_is_named(record):
     prune(record.cluster, record.loss)
 
@@ -166,7 +159,6 @@ def test_daemon_set_is_not_hurt_by_the_loss_of_a_node(sqlite_store, kind, is_hur
     assert (answer.any_hurt, answer.unexplained) == (is_hurt, ())
 
 
-@pytest.mark.slow
 def test_job_that_why_cannot_judge_is_named_in_a_note(record):
     record.put(pod("odd", resourceClaims=[{"name": "gpu", "resourceClaimName": "unread"}]))
 

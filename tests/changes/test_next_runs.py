@@ -197,7 +197,7 @@ def install_kueue(record):
     )
 
 
-@pytest.mark.slow(ci_one_in=13)
+@pytest.mark.slow(one_in=50, ci_one_in=13)
 @pytest.mark.parametrize("still_runs", [False, True])
 @pytest.mark.parametrize("kind", SAMPLES)
 def test_each_kind_but_a_service_is_blocked_by_the_loss_of_a_node_that_it_needs(record, kind, still_runs):
@@ -225,7 +225,6 @@ def test_only_gangs_that_no_longer_fit_are_blocked_and_equal_gangs_are_tested_on
     assert totals == {2}
 
 
-@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("gang", [job, native_gang, tree])
 def test_a_lowered_quota_blocks_a_job_and_bare_pods(record, gang):
     record.see("ADDED", quota(24))
@@ -238,7 +237,6 @@ def test_a_lowered_quota_blocks_a_job_and_bare_pods(record, gang):
         assert "ResourceQuota" in Audience().render(run.first_remedy(SearchBudget()).phrase)
 
 
-@pytest.mark.slow
 def test_jobs_that_share_a_gang_are_tested_with_the_whole_gang(record):
     record.run([in_team(group("all", 3)), *job("a", 1, **member_of("all")), *job("b", 2, **member_of("all"))])
     record.see("DELETED", node(2))
@@ -280,7 +278,6 @@ def test_equal_runs_repeat_if_three_follow_each_other_whatever_their_names(recor
     assert next_runs_by_name(record) == expected
 
 
-@pytest.mark.slow
 def test_runs_that_differ_are_no_repeating_job_and_a_third_run_counts_while_it_runs(record):
     record.run(job("mon"))
     record.run(job("other", priorityClassName="system-node-critical"))
@@ -302,7 +299,6 @@ def test_a_job_that_has_moved_to_another_pool_no_longer_repeats_in_the_old_pool(
     assert list(next_runs_by_name(record).values()) == [expected]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("images", "count"), [("a:1 a:2 r.example:80/a@sha256:0", 1), ("a:1 b:1 c:1", 3)])
 def test_runs_of_different_programs_are_different_jobs(record, images, count):
     for name, image in zip("xyz", images.split(), strict=True):
@@ -353,14 +349,12 @@ def test_what_the_log_lacks_of_a_pod_is_neither_harm_nor_harmless(record, ganger
     assert (told["nextRuns"], told["untestedNextRuns"]) == ([], [note])
 
 
-@pytest.mark.slow
 def test_a_pod_is_judged_by_the_fields_that_the_log_has(record):
     record.run(pods("on-host", 1, hostNetwork=True))
     record.see("MODIFIED", enforcing("baseline"))
     assert record.blocked() == {"on-host-0": {"team"}}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("order", ["level, Pod", "Pod, lower level"])
 def test_a_pod_that_ran_under_a_level_leaves_no_doubt(record, order):
     record.see("MODIFIED", enforcing("restricted"))
@@ -380,7 +374,6 @@ def test_a_job_that_only_waits_is_not_blocked_and_a_stuck_run_stands_for_the_nex
     assert record.blocked() == {}
 
 
-@pytest.mark.slow
 def test_the_last_run_of_a_series_counts_and_single_runs_come_last(record):
     for name, size in {"a": 3, "grew-bcdfg": 1, "grew-hjklm": 3, "less-bcdfg": 3, "less-hjklm": 1}.items():
         record.run(job(name, size))
@@ -397,7 +390,6 @@ def test_a_group_that_stays_runs_again_with_its_last_pods(record):
         assert [(run.ran_once, len(run.tested.case.job.pods)) for run in runs.blocked] == [(False, 3)]
 
 
-@pytest.mark.slow
 def test_a_finished_job_that_still_exists_is_submitted_again(record):
     finished, *members = record.start(job())
     record.see("MODIFIED", *(each | {"status": {"phase": "Succeeded"}} for each in members))
@@ -406,7 +398,6 @@ def test_a_finished_job_that_still_exists_is_submitted_again(record):
     assert record.blocked() == {"train": {"n2"}}
 
 
-@pytest.mark.slow
 def test_jobs_that_are_named_after_their_pools_are_not_equal(record):
     for pool in ("p0", "p2"):
         record.run(job(pool, 1, nodeSelector={"pool": pool}))
@@ -414,7 +405,6 @@ def test_jobs_that_are_named_after_their_pools_are_not_equal(record):
     assert record.blocked() == {"p2": {"n2"}}
 
 
-@pytest.mark.slow
 def test_a_template_with_a_node_name_needs_that_node(record):
     for name in ("n0", "n2"):
         record.run(job(f"on-{name}", 1, nodeName=name))
@@ -422,7 +412,6 @@ def test_a_template_with_a_node_name_needs_that_node(record):
     assert record.blocked() == {"on-n2": {"n2"}}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("gang", [job, native_gang])
 def test_the_loss_of_all_nodes_is_never_taken_for_no_harm(record, gang):
     record.run(gang())
@@ -431,7 +420,6 @@ def test_the_loss_of_all_nodes_is_never_taken_for_no_harm(record, gang):
         assert len(runs.blocked) + len(runs.unexamined) == 1
 
 
-@pytest.mark.slow
 def test_jobs_that_started_at_once_are_told_apart(record):
     for name, pool in {"a": "p0", "b": "p2", "c": "p0"}.items():
         made, member = job(name, 1, nodeSelector={"pool": pool})
@@ -442,7 +430,6 @@ def test_jobs_that_started_at_once_are_told_apart(record):
     assert record.blocked() == {"b": {"n2"}}
 
 
-@pytest.mark.slow
 def test_a_half_started_job_does_not_hide_the_change(record):
     record.run(job())
     record.see("DELETED", node(2))
@@ -459,7 +446,6 @@ def test_a_cron_job_counts_without_a_run_unless_it_is_suspended(record, is_suspe
     assert record.blocked() == ({} if is_suspended else {"train": {"n2"}})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_run", [True, False])
 def test_a_cron_job_that_outgrew_the_cluster_is_named_before_its_run(record, tmp_path, has_run):
     cron_job = new_job("CronJob", schedule="0 0 1 6 *", jobTemplate={"spec": job()[0]["spec"]})
@@ -495,7 +481,6 @@ def test_only_a_run_with_the_same_scheduler_shows_that_the_scheduler_exists(reco
         assert ("schedulerName is other" in "".join(runs.unexamined)) == (last_scheduler != "other")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_retained", [True, False])
 def test_the_deletion_of_its_volume_claim_is_to_blame(record, is_retained):
     volume = thing("PersistentVolume", "disk", namespace="", spec={"capacity": {"storage": "1Gi"}})
@@ -512,7 +497,6 @@ def test_the_deletion_of_its_volume_claim_is_to_blame(record, is_retained):
     assert record.blocked() == {"train": {"data"}}
 
 
-@pytest.mark.slow
 def test_the_cause_of_a_next_run_does_not_sound_like_a_wait(record):
     record.run(job())
     daemon_set = thing("DaemonSet", "agent") | {"apiVersion": "apps/v1"}
@@ -521,7 +505,6 @@ def test_the_cause_of_a_next_run_does_not_sound_like_a_wait(record):
         assert "DaemonSets" in Audience("team").render(runs.blocked[0].cause.summary)
 
 
-@pytest.mark.slow
 def test_a_label_that_a_node_has_is_not_called_a_typo(record):
     nodes = [node(index) for index in range(3)]
     for each, pool in zip(nodes, ("train", "trains", "trains"), strict=True):
@@ -575,7 +558,6 @@ def test_only_what_was_deleted_with_the_job_comes_back(record, companion, fields
     assert list(record.blocked()) == (["train"] if is_separate else [])
 
 
-@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("seen", ["suspended", "admitted", "Pod"])
 def test_the_flavor_that_kueue_chose_does_not_stay(record, seen):
     install_kueue(record)
@@ -606,7 +588,6 @@ def test_a_cron_job_without_a_run_has_the_queue_of_its_template(record):
         assert "nominalQuota" in Audience().render(unblamed.first_remedy(SearchBudget()).phrase)
 
 
-@pytest.mark.slow
 def test_labels_that_a_newer_recorder_adds_to_a_cron_job_are_no_edit(record, tmp_path):
     run = job(size=1)
     cron_job = new_job("CronJob", schedule="0 0 1 6 *", jobTemplate={"spec": run[0]["spec"]})
@@ -659,7 +640,6 @@ def ganger(capsys, monkeypatch, tmp_path):
     return Ganger(capsys, monkeypatch)
 
 
-@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("change", ["--drain n1", "--delete node/n1", "-f quota.json"])
 def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_path, change):
     record.see("ADDED", quota(24))
@@ -674,7 +654,6 @@ def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_p
     assert "The next run of Job/team/pair could not start: " in result.out
 
 
-@pytest.mark.slow(ci_one_in=8)
 @pytest.mark.parametrize("gang", [native_gang, labelled_gang, tree])
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_whatif_names_the_next_run_in_a_simulated_log(ganger, tmp_path, gang, is_pruned):
@@ -717,7 +696,6 @@ def test_whatif_names_the_next_run_that_needs_a_deleted_storage_class(record, ga
     assert "scratch" in run["because"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "blocks"), [("Deployment", True), ("Job", False), ("Pod", True)])
 def test_whatif_names_the_next_run_whose_nodes_a_new_object_takes_for_good(record, ganger, kind, blocks):
     record.run(job())

@@ -68,7 +68,6 @@ def ask_at_random(cluster, past, random):
     assert list_changes(cluster, *period, past=past, **question) == list_changes(cluster, *period, **question)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=20)))
 def test_earlier_questions_readers_and_further_events_change_no_answer(sqlite_store, seed):
     random = Random(seed)

@@ -106,7 +106,6 @@ def test_eviction_belongs_to_its_taint_although_that_was_lifted(played, stopping
     assert "repair:NoExecute" in summary
 
 
-@pytest.mark.slow
 def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(
     sqlite_store, played, stopping_operations
 ):
@@ -123,7 +122,6 @@ def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(
     assert "repair:NoExecute" in summary
 
 
-@pytest.mark.slow
 def test_eviction_for_a_device_belongs_to_the_rule_that_tainted_it(played, stopping_operations):
     victim = running(played).pods[0]
     spec = {"deviceSelector": {}, "taint": {"key": "repair", "effect": "NoExecute"}}
@@ -153,7 +151,6 @@ def test_eviction_by_a_kubelet_belongs_to_the_pressure(played, stopping_operatio
     assert "DiskPressure" in summary
 
 
-@pytest.mark.slow
 def test_eviction_by_kueue_belongs_to_the_stop_of_the_jobs_own_queue(played, stopping_operations):
     create_queue(played)
     (queue,) = (each for each in played.dump()["items"] if each["kind"] == "ClusterQueue")
@@ -165,7 +162,6 @@ def test_eviction_by_kueue_belongs_to_the_stop_of_the_jobs_own_queue(played, sto
     assert "ClusterQueue all" in summary
 
 
-@pytest.mark.slow
 def test_stop_of_a_run_is_found_after_another_run_took_its_name(played, stopping_operations):
     job = running(played)
     job.lose_member("drained")
@@ -176,7 +172,6 @@ def test_stop_of_a_run_is_found_after_another_run_took_its_name(played, stopping
     assert len(stopping_operations()) == 1
 
 
-@pytest.mark.slow
 def test_only_the_time_of_the_stop_decides_whether_it_is_in_the_period(played, stopping_operations):
     job = running(played)
     for pod in job.pods.values():
@@ -188,7 +183,6 @@ def test_only_the_time_of_the_stop_decides_whether_it_is_in_the_period(played, s
     assert stopping_operations(since=played.now - 30) == []
 
 
-@pytest.mark.slow
 def test_slow_rollout_has_stopped_a_job_although_its_pods_were_replaced_since(played, stopping_operations):
     job = running(played)
     victim = job.pods[0]

@@ -64,7 +64,6 @@ def test_tenant_cli_needs_ca_and_token_and_only_reads_its_namespace(
     assert memory_cluster.cluster.log.head() == before
 
 
-@pytest.mark.slow
 def test_cli_renders_redacted_server_responses_without_error(
     ganger: Ganger, memory_cluster: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -64,7 +64,6 @@ FAULTS = [
 ]
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(8, full=100), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     kinds=st.lists(KINDS, min_size=1, max_size=4, unique_by=str.lower),
@@ -226,7 +225,6 @@ def lab_server() -> ScriptedApiServer:
     return server.answer(f"/apis/{API}/namespaces/team/trials", http_reply({"items": [trial]}))
 
 
-@pytest.mark.slow
 def test_why_resolves_custom_kinds_by_discovery_and_never_lists_secrets(ganger: Ganger, folder: Path) -> None:
     with lab_server().running() as server:
         access = "--kubeconfig", str(write_kubeconfig(folder, server.url)), "-n", "team"
@@ -243,7 +241,6 @@ def test_why_resolves_custom_kinds_by_discovery_and_never_lists_secrets(ganger: 
         assert (refused.code, "needs `list` on sweeps.lab.example.com" in refused.err) == (2, True)
 
 
-@pytest.mark.slow
 def test_why_gives_the_same_output_from_a_dump_as_from_the_api_server(ganger: Ganger, folder: Path) -> None:
     file = folder / "dump.json"
     with lab_server().running() as server:

@@ -96,7 +96,6 @@ def test_a_log_has_no_other_config_map_and_a_redacted_log_has_only_the_error_cod
     assert '"key":"kube-system/cluster-autoscaler-status"' in redacted
 
 
-@pytest.mark.slow
 def test_a_status_in_another_namespace_needs_the_setting_but_its_log_does_not(ganger, monkeypatch):
     saved = _save(node("system"), config_map(status_text(NOW), namespace="zzscaling"))
     answer = _whatif(ganger, "--from", saved)

@@ -33,7 +33,6 @@ def run_process(program: str, *words: str, stdin: bytes = b"") -> subprocess.Com
     )
 
 
-@pytest.mark.slow
 def test_backup_restored_into_a_new_store_gives_identical_answers(
     memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
@@ -53,7 +52,6 @@ def test_backup_restored_into_a_new_store_gives_identical_answers(
     assert ganger(*there, "delete", "pod", "held").code == 0
 
 
-@pytest.mark.slow
 def test_backup_and_restore_work_through_stdout_and_stdin(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -66,7 +64,6 @@ def test_backup_and_restore_work_through_stdout_and_stdin(
     assert cut.stderr.endswith(b"its beginning is missing\n")
 
 
-@pytest.mark.slow
 def test_existing_backup_is_replaced_only_by_a_complete_one(
     memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
@@ -82,7 +79,6 @@ def test_existing_backup_is_replaced_only_by_a_complete_one(
     assert ganger("--store", "new.db", "db", "restore", "b").code == 0
 
 
-@pytest.mark.slow
 def test_killed_backup_leaves_no_target_file_and_the_next_one_cleans_up(
     memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:

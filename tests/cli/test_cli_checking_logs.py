@@ -43,7 +43,7 @@ def test_verify_prints_the_head_or_the_damage_as_json(ganger: Ganger, memory_clu
     assert (result.code, damaged) == (1, {"verified": False, "position": int(position), "hash": None})
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=8, ci_one_in=3)
 @pytest.mark.parametrize("window", [[], ["--since", "5"]])
 @pytest.mark.parametrize(
     "save",

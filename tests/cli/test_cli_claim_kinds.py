@@ -26,7 +26,6 @@ def _scheduled(ganger: Ganger) -> None:
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
 
 
-@pytest.mark.slow
 def test_get_wide_prints_expected_columns_for_storage_and_device_kinds(ganger: Ganger) -> None:
     for name, cells in ROWS.items():
         _, row = ganger.out("get", name, "-o", "wide").splitlines()
@@ -41,12 +40,10 @@ def test_describe_history_and_diff_show_bound_volumes_and_devices(ganger: Ganger
     assert "devices none → gpu.example.com/acme-pool/acme-1" in ganger("diff", "--from", "13").out
 
 
-@pytest.mark.slow
 def test_reapplying_manifests_after_claims_are_bound_changes_nothing(ganger: Ganger) -> None:
     assert set(ganger.out("apply", "-f", str(FILE)).split()[1::2]) == {"unchanged"}
 
 
-@pytest.mark.slow
 def test_a_redacted_log_has_no_name_and_the_same_decisions(ganger: Ganger, folder: Path) -> None:
     assert ganger("log", "export", "--redact", "redacted.jsonl").code == 0
     assert re.findall('acme|hunter2|"gpu"', (folder / "redacted.jsonl").read_text()) == []

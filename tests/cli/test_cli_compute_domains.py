@@ -16,7 +16,6 @@ from support.questions.asking import report
 from support.running.threaded_server import serving
 
 
-@pytest.mark.slow
 def test_daemon_is_found_in_a_running_cluster(ganger, folder):
     objects = report("domain-daemon-crashes", SAVED / "evidence")
     server = small_cluster(ScriptedApiServer())
@@ -30,7 +29,6 @@ def test_daemon_is_found_in_a_running_cluster(ganger, folder):
     assert "kubectl logs fabric-q7x2m-5872c" in told.out
 
 
-@pytest.mark.slow
 def test_store_and_server_both_cannot_tell(memory_cluster, ganger, folder):
     spec = {"channel": {"resourceClaimTemplate": {"name": "link"}}}
     domain = thing("resource.nvidia.com/v1beta1", "ComputeDomain", "weave", spec)

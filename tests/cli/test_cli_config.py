@@ -64,7 +64,6 @@ def test_config_without_subcommand_behaves_like_config_show(
     assert ganger.out("config", *words) == ganger.out("config", "show", *words)
 
 
-@pytest.mark.slow
 def test_config_set_replaces_the_configuration_and_is_idempotent(
     memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, folder: Path
 ) -> None:

@@ -211,7 +211,7 @@ def test_commands_on_files_and_stores_do_not_import_urllib3(
     assert done.stdout.splitlines()[-1] == "False False"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "flags",
     [

@@ -72,7 +72,7 @@ def server_of(location, *, read_only=True):
             yield api
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
     cluster, store, location, ganger
 ):
@@ -107,7 +107,6 @@ def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
         wait_for(lambda: 'unverified_events{cluster="default"} 0' in api.client.get("/metrics").text)
 
 
-@pytest.mark.slow
 @on_sqlite
 def test_server_that_may_not_mark_reports_damage_until_a_repair(cluster, store, location, monkeypatch):
     monkeypatch.setattr(Store, "open_writable_twin", lambda _: Store(location, create=False, read_only=True))
@@ -156,7 +155,7 @@ def test_history_goes_on_without_a_damaged_event_and_marks_it(cluster, store, ga
     assert cluster.log.read_damage_mark().first_position == 3
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_damaged_history_stops_no_writer_and_is_remembered_after_its_prune(cluster, store, location, ganger):
     replace_line(store, 3, cluster.log.get(3).line.replace(b"gone1", b"gone7"))
     with server_of(location, read_only=False) as api:
@@ -199,7 +198,6 @@ def test_intact_past_is_answered_while_the_present_cannot_be_folded(cluster, sto
         assert len(api.get(NODES)["items"]) == 4
 
 
-@pytest.mark.slow
 @on_sqlite
 def test_why_answers_without_a_damaged_event_of_the_history_and_says_so(cluster, store, ganger):
     cluster.clock.advance_to(time.time_ns() // 1000)  # blame reads the last week
@@ -213,7 +211,6 @@ def test_why_answers_without_a_damaged_event_of_the_history_and_says_so(cluster,
     assert "lacks the damaged event at position 13" in answer["notWatched"][0]
 
 
-@pytest.mark.slow
 @on_sqlite
 def test_repair_drops_a_snapshot_that_has_taken_in_the_damage(cluster, store, ganger):
     line, wrong = cluster.log.get(9).line, cluster.state_at(8)
@@ -226,7 +223,7 @@ def test_repair_drops_a_snapshot_that_has_taken_in_the_damage(cluster, store, ga
     assert Cluster.open(store, "default", clock=cluster.clock).state == cluster.state
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("location", "damage", "kept", "loss"),
     [
@@ -259,7 +256,6 @@ def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ga
     assert [each["first"] for each in removed] == list(damage)
 
 
-@pytest.mark.slow
 @on_sqlite
 def test_object_that_a_prune_removed_gets_the_date_of_the_cut(cluster, location, ganger):
     assert "was cut" not in ganger.error("why", "pod/never")
@@ -275,7 +271,6 @@ def test_object_that_a_prune_removed_gets_the_date_of_the_cut(cluster, location,
                 assert (reply.status_code, hint in reply.text) == (404, True), reply.url
 
 
-@pytest.mark.slow
 def test_reader_from_before_a_repair_does_not_mark_the_repaired_log(cluster, store):
     line = cluster.log.get(3).line
     replace_line(store, 3, b"{}")
@@ -287,7 +282,7 @@ def test_reader_from_before_a_repair_does_not_mark_the_repaired_log(cluster, sto
     assert not cluster.log.read_damage_mark().is_damaged
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_salvage_survives_a_damaged_carried_event_once_its_object_is_gone(cluster, store, ganger):
     ganger.out("log", "prune", "--before", "12")
     cluster.delete([(NODE, "n0")])
@@ -307,7 +302,6 @@ def test_salvage_survives_a_damaged_carried_event_once_its_object_is_gone(cluste
     assert ganger.out("--store", "new.db", "get", "nodes", "-o", "json") == objects
 
 
-@pytest.mark.slow
 @on_sqlite
 def test_damaged_attempt_of_a_waiting_pod_blocks_neither_why_nor_salvage_nor_prune(cluster, store, ganger):
     cluster.apply([pod("huge", cpu="9000")])

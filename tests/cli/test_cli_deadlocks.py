@@ -116,7 +116,6 @@ def test_whatif_sees_that_another_job_has_the_disk(whatif, node, expected):
     assert re.search(expected, whatif(saved(DISK), "batch/v1", template=pod))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "limits", "expected"),
     [

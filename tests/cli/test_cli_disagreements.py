@@ -51,7 +51,7 @@ def _listed(ganger: Ganger, *words: str) -> Any:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize(
     ("seen", "names", "reason"),
     [
@@ -143,7 +143,6 @@ def test_disagreement_explained_by_a_race_is_counted_but_not_listed(
     assert _listed(ganger) == {"items": [], "explained": 1, "more": False}
 
 
-@pytest.mark.slow
 def test_disagreements_are_filtered_by_name_since_until_and_limit(ganger: Ganger, record: Advising) -> None:
     _, middle, _ = (str(record.see(refused(pod(name)))[0].snapshot) for name in "abc")
 
@@ -201,7 +200,6 @@ def test_disagreements_rejects_a_cluster_that_ganger_schedules(ganger: Ganger) -
     assert "has no other scheduler to compare with" in ganger.error("disagreements")
 
 
-@pytest.mark.slow
 def test_a_log_can_be_pruned_between_a_refusal_and_its_advice(ganger: Ganger, record: Advising) -> None:
     (advice,) = record.see(refused(pod("a")), pod("later"))
     record.see(refused(pod("b")))

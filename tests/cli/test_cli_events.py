@@ -162,7 +162,6 @@ def test_get_events_wide_yaml_and_all_namespaces_match_golden_files(
     golden(f"get-events-{request.node.callspec.id}", ganger.out("get", "ev", *options, "--at", at))
 
 
-@pytest.mark.slow
 def test_get_fetches_an_event_by_name_or_lists_events_with_other_kinds(
     ganger: Ganger, situation: Callable[[Callable[[MemoryCluster], None]], MemoryCluster]
 ) -> None:

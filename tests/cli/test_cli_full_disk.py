@@ -47,7 +47,6 @@ def trace(folder):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("free", [0, 20_000])
 def test_closed_store_can_be_read_and_backed_up_on_a_full_disk(ganger, free):
     fill(ganger)
@@ -93,7 +92,6 @@ def test_lockless_reader_raises_store_locked_after_a_concurrent_write(sqlite_pat
             EventLog(reader, "default").head()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [["plan", ".", "--workers", "1", "--chart"], ["log", "export"], ["db", "backup"]],
@@ -120,7 +118,6 @@ def test_log_export_to_a_full_device_reports_that_the_disk_is_full(ganger):
     assert ganger.error("log", "export", "/dev/full").startswith("error: /dev/full: the disk is full")
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("trace")
 def test_a_simulation_that_fails_leaves_no_cluster(ganger):
     ganger.out("db", "upgrade")

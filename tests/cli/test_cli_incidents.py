@@ -31,7 +31,6 @@ def two_gangs(folder: Path) -> MemoryCluster:
     return memory_cluster.wait(60)
 
 
-@pytest.mark.slow
 def test_exported_log_window_gives_same_answers_and_rejects_earlier_times(
     two_gangs: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -60,7 +59,6 @@ def test_exported_log_window_gives_same_answers_and_rejects_earlier_times(
     )
 
 
-@pytest.mark.slow
 def test_redacted_exports_hide_names_and_share_pseudonyms_by_key(
     two_gangs: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
@@ -77,7 +75,6 @@ def test_redacted_exports_hide_names_and_share_pseudonyms_by_key(
     assert ganger.out("replay", "all.jsonl").splitlines()[0] == counts
 
 
-@pytest.mark.slow
 def test_log_import_reads_simulator_records_and_object_lists(folder: Path, ganger: Ganger) -> None:
     (folder / "record.jsonl").write_text(RECORD)
     result = ganger("log", "import", "record.jsonl")
@@ -155,7 +152,6 @@ def test_log_export_and_import_errors_name_the_bad_file_or_option(
     assert [path.name for path in folder.iterdir() if path.name == "x" or path.name.startswith(".")] == []
 
 
-@pytest.mark.slow
 def test_redacting_a_log_window_or_fork_fails_with_instructions(
     two_gangs: MemoryCluster, ganger: Ganger
 ) -> None:

@@ -28,7 +28,6 @@ def of_kind(objects, *kinds):
     return [each for each in objects if each["kind"] in kinds]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mask", ["***HIDDEN***", "***TOKEN_IP_1A2B3C***:80"])
 def test_a_mask_without_quotes_is_text(ganger, tmp_path, gang, mask):
     for each in of_kind(gang, "Pod"):

@@ -16,8 +16,6 @@ from support.paths import REPO
 from support.releases.later_release import LATER, LATER_REVISION, NODE_ADDED, commands_of, write_later_release
 from support.stores.drafts import draft
 
-pytestmark = pytest.mark.slow
-
 NODES, NEW_NODE, TUNE, TRAIN = (
     str(REPO / f"examples/quickstart/{name}.yaml") for name in ("nodes", "one-more-node", "tune", "train")
 )
@@ -78,6 +76,7 @@ def assert_stopped(log):
         assert connection.exec_driver_sql(query).one() == (1, 0)
 
 
+@pytest.mark.slow
 def test_both_releases_use_a_store_that_only_gained_a_column(ganger, later, location):
     fill_and_upgrade(ganger, later, location)
     store = ("--store", location)
@@ -92,6 +91,7 @@ def test_both_releases_use_a_store_that_only_gained_a_column(ganger, later, loca
     assert ganger.out("--store", "restored.db", "log", "export") == ganger.out(*store, "log", "export")
 
 
+@pytest.mark.slow(one_in=4)
 @each_feature
 def test_the_first_write_of_a_new_feature_stops_this_release(ganger, later, location, store, feature):
     fill_and_upgrade(ganger, later, location)
@@ -101,6 +101,7 @@ def test_the_first_write_of_a_new_feature_stops_this_release(ganger, later, loca
     assert_refused(ganger, location, feature)
 
 
+@pytest.mark.slow
 def test_other_tables_stop_this_release_but_their_backup_is_a_way_back(
     ganger, later_with_other_tables, location, store
 ):
@@ -113,6 +114,7 @@ def test_other_tables_stop_this_release_but_their_backup_is_a_way_back(
     assert head.hash.hex() in ganger("--store", "restored.db", "db", "restore", "backup").out
 
 
+@pytest.mark.slow(one_in=2)
 @each_feature
 def test_a_new_feature_travels_with_exports_and_backups(ganger, later, tmp_path, feature):
     source, imported, restored = (str(tmp_path / f"{name}.db") for name in ("source", "imported", "restored"))
@@ -136,6 +138,7 @@ def test_a_new_feature_travels_with_exports_and_backups(ganger, later, tmp_path,
     assert_refused(ganger, restored, feature)
 
 
+@pytest.mark.slow
 def test_a_fork_stops_this_release_only_when_it_is_saved(ganger, later, tmp_path):
     location = str(tmp_path / "source.db")
     fill_and_upgrade(ganger, later, location)

@@ -132,7 +132,6 @@ def test_a_log_in_the_wrong_place_gets_hints_that_read_it(ganger: Ganger, comman
     assert [ganger(*hint).code for hint in hints] == [0, 0, 0]
 
 
-@pytest.mark.slow
 def test_plan_takes_only_a_log_from_standard_input(ganger: Ganger) -> None:
     plan = ("plan", "--workers", "1", "--policy", "kube-scheduler", "-")
     assert "2h59m" in ganger(*plan, stdin=Path("log.jsonl").read_text()).out
@@ -173,7 +172,6 @@ def test_simulate_keeps_dates(ganger: Ganger, folder: Path, first: str, second: 
     assert f'"creationTimestamp": "{created}"' in ganger.out("get", "podgroup", "second", "-o", "json")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [

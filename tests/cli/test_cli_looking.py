@@ -111,7 +111,7 @@ def test_served_export_keeps_its_clock_and_creates_no_store(folder):
     assert not (folder / "ganger.db").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("file", [str(DUMP), "other.db"], ids=["dump", "store"])
 def test_dump_or_store_is_served_read_only(ganger, folder, file):
     assert ganger("log", "import", str(DUMP), "--store", "other.db").code == 0

@@ -179,7 +179,7 @@ def test_malformed_objects_neither_crash_commands_nor_leak_secrets(data: st.Data
         assert ganger("--cluster", "again", "log", "import", "copy").code == 0
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize(
     ("field", "value"), [("namespace", None), ("namespace", "a\0"), ("name", "a\0")], ids=repr
 )

@@ -37,7 +37,6 @@ def under_gpu_policy(case):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "job"), [("service", TRAIN), ("stalled", TRAIN), ("anti", "PodGroup/default/train")]
 )
@@ -79,7 +78,6 @@ def test_succeeded_member_counts_toward_the_minimum_in_any_change(ganger, change
     assert "below its minimum" not in out
 
 
-@pytest.mark.slow
 def test_queue_lists_the_jobs_of_kueue_in_the_order_that_why_gives(ganger):
     waiters = json.loads(ganger("queue", "-f", path_of("queue-by-alphabet"), "-o", "json").out)["waiters"]
     assert [(each["job"], each["place"]) for each in waiters] == [("Job/lab/zebra", 1), ("Job/lab/apple", 2)]

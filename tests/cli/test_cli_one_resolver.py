@@ -14,8 +14,6 @@ from support.running.threaded_server import listening
 from support.running.tokens import bearer, require_tokens
 from support.stores.empty_store import open_new_store
 
-pytestmark = pytest.mark.slow
-
 NAMES = [
     ("bert", "PodGroup/ml/bert"),
     ("ml/bert", "PodGroup/ml/bert"),
@@ -62,6 +60,7 @@ def explained_subject(result):
     return "{kind}/{namespace}/{name}".format_map(json.loads(result.out)["object"])
 
 
+@pytest.mark.slow
 def test_each_form_of_a_name_means_the_same_everywhere(ganger, api, server):
     for name, subject in NAMES:
         history = ganger("history", subject, "-o", "json").out
@@ -76,6 +75,7 @@ def test_each_form_of_a_name_means_the_same_everywhere(ganger, api, server):
         assert search.headers["location"] == f"/ui/namespaces/{namespace}/{kind}s/{own_name}"
 
 
+@pytest.mark.slow
 def test_each_reading_command_takes_each_form(ganger, server):
     for command in (["get", "-o", "name"], ["describe", "--at", "20"], ["rejections"], ["timeline"]):
         for source in ((), ("--server", server)):
@@ -111,6 +111,7 @@ def test_delete_never_guesses(ganger, api):
     assert ganger("delete", "PodGroup ml/bert").code == 0
 
 
+@pytest.mark.slow
 def test_names_of_other_tenants_change_no_answer(ganger, api, server, folder, monkeypatch):
     require_tokens(api, folder, ada={"namespaces": ["ml", "jobs"]})
 

@@ -16,7 +16,6 @@ def _items(result):
     return json.loads(result.out)["items"]
 
 
-@pytest.mark.slow
 def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, memory_cluster):
     listed = ganger("why", "-o", "json")
     assert listed.code == 1
@@ -73,7 +72,6 @@ def test_why_answers_from_an_exported_log_as_from_the_store(ganger, memory_clust
     assert "give it alone" in ganger.error("why", "-f", "incident.jsonl.zst", "-f", "incident.jsonl.zst")
 
 
-@pytest.mark.slow
 def test_history_story_prints_each_finding_only_once(ganger):
     story = ganger("history", "--story", "llm", "-f", str(CLUSTERS / "audit.jsonl")).out
     assert story.count("Unschedulable: ") == 1

@@ -152,7 +152,6 @@ def test_get_falls_back_to_the_given_namespace_if_listing_all_is_forbidden(
     assert "only namespace research could be read" in told.err
 
 
-@pytest.mark.slow
 def test_why_reads_the_namespace_of_the_name_if_listing_all_is_forbidden(
     ganger: Ganger, folder: Path
 ) -> None:
@@ -210,7 +209,6 @@ def test_kubectl_finds_the_plugin(folder: Path) -> None:
     assert "PodGroup default/llama is " in done.stdout
 
 
-@pytest.mark.slow
 def test_why_at_a_past_time_uses_nodes_from_another_file(ganger: Ganger, folder: Path) -> None:
     """A recording that begins late does not describe the Nodes, but they were there."""
     changes = read_changes(RECORDINGS / "gang-lacks-gpus.jsonl")

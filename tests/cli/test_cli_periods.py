@@ -38,7 +38,7 @@ def test_since_and_until_accept_an_age_without_a_minus_sign(
     assert "'2x' must be a position (120), a time" in said
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize("line", REMOTE)
 def test_since_and_until_give_the_same_output_from_server_and_store(
     ganger: Ganger, hourly: MemoryCluster, line: str
@@ -57,7 +57,6 @@ def test_from_and_to_are_aliases_of_since_and_until(ganger: Ganger, hourly: Memo
     assert answer == ganger(*line.split(), "--since", "150m", "--until", "30m")
 
 
-@pytest.mark.slow
 def test_mcp_report_and_history_tools_filter_by_period(hourly: MemoryCluster, folder: Path) -> None:
     with in_process(store=folder / "ganger.db") as agent:
         assert agent.ask("report", since="150m", until="30m")["total"]["jobs"] == 2

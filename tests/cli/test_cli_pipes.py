@@ -41,7 +41,7 @@ def _program(*words: str) -> list[str]:
     return ["-c", "from ganger.cli.main import main; main()", *words]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_log_import_does_not_lock_the_store_while_reading_a_slow_pipe(
     location: str, store: Store, large_log: bytes
 ) -> None:

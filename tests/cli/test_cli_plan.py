@@ -30,14 +30,12 @@ def trace(folder):
     return "trace"
 
 
-@pytest.mark.slow
 def test_plan_reports_a_deviation_if_it_starts_a_never_started_job(ganger, folder):
     (folder / "objects.json").write_text(json.dumps({"kind": "List", "items": [node("n"), pod("p")]}))
     ganger("log", "import", "objects.json")
     assert "p95 by +0s, never started by -1." in ganger.out("plan", "--workers", "1")
 
 
-@pytest.mark.slow
 def test_plan_uses_recorded_nodes_unless_a_goal_varies_their_number(ganger, folder):
     first, second = nodes(2)
     with closing(open_store(str(folder / "ganger.db"), create=True, durable=False)) as store:
@@ -78,7 +76,6 @@ def test_goal_finds_and_charts_fewest_nodes_for_any_worker_count(ganger, folder,
     assert len(points) == 4 * len(p95)
 
 
-@pytest.mark.slow
 def test_plan_accepts_a_scheduler_config_file_as_policy(ganger, folder, trace):
     config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     (folder / "oldest.json").write_text(
@@ -93,7 +90,6 @@ def test_plan_accepts_a_scheduler_config_file_as_policy(ganger, folder, trace):
     assert plan["runs"][0]["waitSeconds"]["mean"] < plan["runs"][1]["waitSeconds"]["mean"]
 
 
-@pytest.mark.slow
 def test_plan_exits_1_if_no_number_of_nodes_meets_the_goal(ganger, folder):
     (folder / "nodes.csv").write_text("name,cpu_milli,memory_mib,gpu\ngpus,1000,1024,8\nplain,1000,1024,0\n")
     jobs = "job,submit_s,duration_s,pods,min_count,cpu_milli,memory_mib,gpu\na,0,99,1,1,,,8\nb,0,99,1,1,,,8\n"
@@ -129,7 +125,6 @@ def test_plan_without_a_store_asks_for_a_trace(ganger):
     assert "there is no store to plan with: name a TRACE" in ganger.error("plan")
 
 
-@pytest.mark.slow
 def test_ctrl_c_prints_the_runs_that_have_ended(ganger, trace, monkeypatch):
     def then_interrupt(futures):
         yield futures[0]
@@ -198,7 +193,6 @@ def test_a_record_of_a_real_kube_apiserver_is_planned_under_both_policies(ganger
     assert all(run["waitSeconds"]["max"] > 0 and not run["neverStarted"] for run in plan["runs"])
 
 
-@pytest.mark.slow
 def test_plan_finds_the_needed_node_count_from_a_slurm_log(ganger, folder):
     job = "{}|0|60|01:00:00|cpu=8,gres/gpu=8,node=1\n"
     (folder / "log").write_text("JobID|Submit|Start|Elapsed|AllocTRES\n" + "".join(map(job.format, range(3))))
@@ -215,7 +209,7 @@ def apply_and_run(ganger, folder, *items):
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("goal", "services"), [("max=1d", 1), ("mean=1m", 4)])
 def test_goal_needs_nodes_for_already_running_pods_too(ganger, folder, goal, services):
     nodes = (node(f"n{each}", gpu=8) for each in range(6))
@@ -227,7 +221,6 @@ def test_goal_needs_nodes_for_already_running_pods_too(ganger, folder, goal, ser
     assert f"under gpu, {services + 1} nodes are enough" in answer
 
 
-@pytest.mark.slow
 def test_preempted_pod_that_never_runs_again_misses_the_goal(ganger, folder):
     high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}}
     apply_and_run(

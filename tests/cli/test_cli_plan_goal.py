@@ -20,7 +20,6 @@ def plan(ganger, folder):
     return run
 
 
-@pytest.mark.slow
 def test_omitted_gpu_job_makes_node_count_unknown_in_text_chart_and_json(plan, folder):
     jobs = [H100, TraceJob(gpus=0, cpus=99), TraceJob(gpus=9)]
     said = "The runs leave out 1 job that may need GPUs: 1 fit no node, such as j2."
@@ -37,7 +36,6 @@ def test_omitted_gpu_job_makes_node_count_unknown_in_text_chart_and_json(plan, f
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("asked", "code"), [("cpu=8,node=1", 0), ("cpu=8,gres/gpu=1,node=1", 1), ("", 1)])
 def test_never_started_slurm_job_fails_the_plan_unless_it_needs_no_gpus(ganger, folder, asked, code):
     (folder / "log").write_text(
@@ -49,7 +47,6 @@ def test_never_started_slurm_job_fails_the_plan_unless_it_needs_no_gpus(ganger, 
     assert "no run was checked against the recorded waits" in result.out
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("speedup", ["1", "2"])
 def test_plan_exits_1_if_simulated_waits_are_far_from_recorded_ones(plan, speedup):
     result = plan([H100._replace(wait_s=600)], "--speedup", speedup)
@@ -57,14 +54,12 @@ def test_plan_exits_1_if_simulated_waits_are_far_from_recorded_ones(plan, speedu
     assert "far from the record: the p95 wait is 0s in the run, but it was 10m" in result.unwrapped
 
 
-@pytest.mark.slow
 def test_speedup_is_not_mistaken_for_a_deviation_from_recorded_waits(plan):
     jobs = [H100._replace(submit_s=100 * number, wait_s=0) for number in range(3)]
     result = plan(jobs, "--speedup", "100")
     assert (result.code, "3 nodes are enough and 2 are not" in result.out) == (0, True)
 
 
-@pytest.mark.slow
 def test_plan_reports_jobs_on_other_node_types_that_miss_the_goal(plan):
     result = plan([H100, H100, A100, A100])
     assert result.code == 1
@@ -72,7 +67,6 @@ def test_plan_reports_jobs_on_other_node_types_that_miss_the_goal(plan):
     assert "The jobs that can use it need 2 nodes." in result.out
 
 
-@pytest.mark.slow
 def test_plan_notes_if_extra_nodes_only_relieve_other_node_types(plan):
     result = plan([H100, TraceJob(submit_s=1), A100._replace(submit_s=2)], "-o", "json")
     (answer,) = json.loads(result.out)["enough"]
@@ -80,7 +74,6 @@ def test_plan_notes_if_extra_nodes_only_relieve_other_node_types(plan):
     assert "need 1 node." in answer["notes"][0]
 
 
-@pytest.mark.slow
 def test_plan_notes_if_cpu_only_jobs_raise_the_node_count(plan):
     result = plan([*[TraceJob(gpus=0, cpus=8)] * 5, H100._replace(submit_s=1)])
     assert result.code == 0

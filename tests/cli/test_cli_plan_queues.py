@@ -33,7 +33,6 @@ def _load(folder):
     (folder / "even.yaml").write_text(EVEN)
 
 
-@pytest.mark.slow
 def test_plan_by_queue_gives_per_queue_waits_for_any_worker_count(ganger):
     words = (*PLAN, "--queues", "none", "--by", "queue", "-o", "json", "--workers")
     plan = json.loads(ganger.out(*words, "1"))
@@ -51,13 +50,11 @@ def test_plan_by_queue_gives_per_queue_waits_for_any_worker_count(ganger):
     assert list(plan["runs"][0]["groups"][0]) == ["name", "jobs", "waitSeconds"]
 
 
-@pytest.mark.slow
 def test_plan_summary_names_the_queues_that_gain_or_lose(ganger):
     lines = ganger.out(*PLAN, "--queues", "none").splitlines()
     assert "  With no queues, vision (30m to 0s) gains; no queue loses." in lines
 
 
-@pytest.mark.slow
 def test_goal_with_by_queue_must_be_met_by_each_queue(ganger):
     assert ganger(*PLAN, "--goal", "mean=25m").code == 0
     missed = ganger(*PLAN, "--goal", "mean=25m", "--by", "queue")

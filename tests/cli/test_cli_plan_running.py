@@ -2,8 +2,6 @@
 
 import json
 
-import pytest
-
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD
 from ganger.domain.workloads.jobs.registry import READER_OF
 from support.api_servers.changing_api_server import ChangingApiServer
@@ -23,7 +21,6 @@ def job(name, start, **status):
     }
 
 
-@pytest.mark.slow
 def test_plan_simulates_the_jobs_still_present_in_a_running_cluster(ganger, folder):
     with ChangingApiServer().running() as server:
         server.kinds = [NAMESPACE, NODE, POD, JOB]

@@ -2,8 +2,6 @@
 
 from contextlib import closing
 
-import pytest
-
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.store.engine import open_store, schema_versions
 from ganger.store.snapshots import Snapshots
@@ -15,7 +13,6 @@ from support.stores.migrating import downgrade
 from support.stores.waiting import wait_for
 
 
-@pytest.mark.slow
 def test_prepared_snapshots_are_hidden_until_the_upgrade(store, location, ganger, monkeypatch):
     monkeypatch.setenv("GANGER_STORE", location)
     monkeypatch.setattr("ganger.worker.prepare_upgrade.OLD_SPACING", 2)

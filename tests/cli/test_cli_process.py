@@ -17,8 +17,6 @@ from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
 from support.commands.forking import Forked, python
 from support.objects.build import Manifest, node, pod
 
-pytestmark = pytest.mark.slow
-
 MAIN = ["-c", "from ganger.cli.main import main; main()"]
 PYTHON = [sys.executable, *MAIN]
 ROOT = Path(__file__).resolve().parents[2]
@@ -62,6 +60,7 @@ def as_yaml(*manifests: Manifest) -> str:
     return yaml.safe_dump_all(manifests)
 
 
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("words", "code", "out", "err"),
     [
@@ -91,6 +90,7 @@ def test_process_exits_0_1_or_2_and_prints_errors_only_to_stderr(
     assert bool(done.stderr) is bool(err)
 
 
+@pytest.mark.slow
 def test_non_ascii_json_output_works_with_an_ascii_encoding(memory_cluster: MemoryCluster) -> None:
     memory_cluster.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": "größe 🙂"}}})
     shown = call("get", "node", "n9", "-o", "json", forked=False, PYTHONIOENCODING="ascii")
@@ -117,6 +117,7 @@ def test_sqlite_url_and_file_path_open_the_same_store(folder: Path) -> None:
     assert call("--store", "by-url.db", "get", "no", "-o", "name").stdout == "node/n1\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("closing", "words", "code"),
     [
@@ -144,6 +145,7 @@ def test_closed_stdin_stdout_or_stderr_does_not_crash_a_command(
     assert "a bug in ganger" not in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [["log", "export"], ["history", "pg", "big"], ["get", "pods"]])
 def test_broken_output_pipe_exits_141_without_an_error_message(
     memory_cluster: MemoryCluster, words: list[str]
@@ -160,6 +162,7 @@ def test_broken_output_pipe_exits_141_without_an_error_message(
     pipe.stderr.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "code"),
     [pytest.param(signal.SIGINT, 130, id="Ctrl-C"), pytest.param(signal.SIGTERM, 0, id="SIGTERM")],
@@ -182,6 +185,7 @@ def test_run_stops_on_sigint_or_sigterm_and_releases_its_lease(
     assert call("run", "--until-settled").returncode == 0  # the lease was given back
 
 
+@pytest.mark.slow
 def test_run_exits_141_when_its_output_pipe_is_closed(folder: Path) -> None:
     memory_cluster = MemoryCluster(folder).apply(node("n1"), pod("a"))
     process = subprocess.Popen(
@@ -196,6 +200,7 @@ def test_run_exits_141_when_its_output_pipe_is_closed(folder: Path) -> None:
     memory_cluster.store.close()
 
 
+@pytest.mark.slow
 def test_colour_is_used_only_on_terminals_and_respects_no_color(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -279,7 +284,7 @@ OTHER_FORMATS = {"yaml", "ganger.sources.reading.audit_logs"}
 CLUSTERS = ROOT / "examples" / "clusters"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("words", "spared"),
     [
@@ -310,6 +315,7 @@ def test_commands_do_not_import_modules_they_do_not_need(
     assert not spared & modules_after(words)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "file"),
     [
@@ -323,6 +329,7 @@ def test_why_on_a_json_dump_imports_no_sql_yaml_or_gpu_policy(words: list[str], 
     assert not (SQL | OTHER_FORMATS | {"ganger.domain.scheduling.gpu.policy"}) & loaded
 
 
+@pytest.mark.slow
 def test_why_on_a_running_cluster_imports_no_sql_modules(tmp_path: Path) -> None:
     with small_cluster(ScriptedApiServer()).running() as server:
         loaded = modules_after(["why", "-A", "--kubeconfig", str(write_kubeconfig(tmp_path, server.url))])
@@ -341,6 +348,7 @@ def modules_after(words: list[str]) -> set[str]:
     return set(modules)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the threads in /proc")
 def test_a_command_that_reads_starts_no_threads(memory_cluster: MemoryCluster, monkeypatch) -> None:
     monkeypatch.delenv("OPENBLAS_NUM_THREADS")  # the command must set it itself
@@ -354,6 +362,7 @@ def test_a_command_that_reads_starts_no_threads(memory_cluster: MemoryCluster, m
     assert printed.splitlines()[-1] == b"1"
 
 
+@pytest.mark.slow
 def test_serve_schedules_a_pod_applied_by_a_client_and_stops_on_sigterm(folder: Path) -> None:
     server = subprocess.Popen(
         [*PYTHON, "serve", "--port", "0"], stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True,

@@ -11,8 +11,6 @@ import pytest
 from support.commands.serving import serving
 from support.paths import DATA
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(autouse=True)
 def pruned_store(ganger):
@@ -26,6 +24,7 @@ def test_a_prune_keeps_the_first_start_and_the_stops(ganger):
     assert (job["started"], job["stops"], job["atLeast"]) == ("2026-01-01T00:01:00Z", 1, False)
 
 
+@pytest.mark.slow
 def test_each_format_marks_the_figures_of_a_new_cache(ganger):
     with closing(sqlite3.connect("ganger.db")) as database, database:
         database.execute("DELETE FROM report_checkpoints")

@@ -3,14 +3,11 @@
 import json
 from pathlib import Path
 
-import pytest
-
 from support.commands.serving import serving
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "clusters" / "kueue-lent.json"
 
 
-@pytest.mark.slow
 def test_quota_prints_the_same_tree_from_file_store_and_server(ganger, folder):
     printed = ganger("quota", "-f", str(EXAMPLE)).out
     assert "Job research/old" in printed

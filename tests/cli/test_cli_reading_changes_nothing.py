@@ -120,7 +120,6 @@ def test_old_schema_database_is_read_and_backed_up_without_an_upgrade(postgres_u
     assert "run `ganger db upgrade --store " in ganger.error("--store", postgres_url, "delete", "pod", "a")
 
 
-@pytest.mark.slow
 def test_outdated_snapshots_cause_one_warning_until_db_upgrade(ganger):
     fill_store(ganger, "ganger.db")
     downgrade_store("ganger.db", "0003")
@@ -146,7 +145,6 @@ def test_log_import_and_db_restore_create_snapshots(out, back, ganger):
     assert newest_snapshot("new.db") == 8
 
 
-@pytest.mark.slow
 def test_writing_command_upgrades_an_old_store_and_logs_it(ganger, caplog):
     fill_store(ganger, "ganger.db")
     downgrade_store("ganger.db", "0003")

@@ -23,8 +23,6 @@ from support.objects.build import group, node, pod
 from support.stores.postgres import Postgres
 from support.stores.waiting import wait_for
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def server() -> Iterator[ChangingApiServer]:
@@ -41,6 +39,7 @@ def recorder(server: ChangingApiServer, folder: Path) -> Iterator[RecordProcess]
         yield recorder
 
 
+@pytest.mark.slow
 def test_why_answers_from_a_recording_and_warns_once_the_recorder_stops(
     recorder: RecordProcess, ganger: Ganger
 ) -> None:
@@ -58,6 +57,7 @@ def test_why_answers_from_a_recording_and_warns_once_the_recorder_stops(
     assert "the recorder did not run" in ganger.error("why", "bert", "--at", rfc3339_micro(wall_us()))
 
 
+@pytest.mark.slow
 def test_named_gpu_resources_count_until_a_recorder_starts_without_them(recorder, server, ganger):
     card = "nvidia.com/h100"
     with_cards = node("n2")
@@ -93,6 +93,7 @@ def test_named_gpu_resources_count_until_a_recorder_starts_without_them(recorder
     assert gpus() == (0, 0, 0)
 
 
+@pytest.mark.slow
 def test_record_with_serve_exposes_newly_recorded_pods_over_http(
     recorder: RecordProcess, server: ChangingApiServer
 ) -> None:
@@ -107,6 +108,7 @@ def test_record_with_serve_exposes_newly_recorded_pods_over_http(
     assert recorder.stop() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("postgres")
 def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Path, ganger: Ganger) -> None:
     with closing(Postgres(fsync="off")) as postgres, postgres.database() as location:
@@ -122,6 +124,7 @@ def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Pa
             assert recorder.stop() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["", "--serve --port 0"])
 def test_record_exits_2_when_the_cluster_is_replaced(
     recorder: RecordProcess, server: ChangingApiServer, options: str
@@ -157,6 +160,7 @@ def test_record_rejects_bad_options_without_creating_a_store(
     assert list(folder.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_recorder_lag_metric_is_low_on_an_idle_cluster(recorder: RecordProcess) -> None:
     recorder.start("--metrics-port", "0")
     recorder.wait_for_note("4 kinds, 4 objects, ")  # not before two seconds have passed
@@ -166,6 +170,7 @@ def test_recorder_lag_metric_is_low_on_an_idle_cluster(recorder: RecordProcess) 
         wait_for(lambda: float(re.findall(r'behind_seconds.*"pods"} (.*)', client.get(url).text)[0]) < 1)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("flags", "namespace"), [((), ""), (("--metrics-namespaces",), "default")])
 def test_metrics_port_exports_the_number_of_unstarted_jobs(recorder: RecordProcess, flags, namespace) -> None:
     recorder.start("--metrics-port", "0", *flags)
@@ -182,6 +187,7 @@ def test_metrics_host_and_namespaces_flags_require_metrics_port(ganger: Ganger) 
     assert "--metrics-host needs --metrics-port" in ganger.error("record", "--metrics-host", "::")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_pods", [True, False], ids=["with a Pod", "without Pods"])
 def test_why_names_the_missing_clusterrole_rule_for_deployments(
     server: ChangingApiServer, recorder: RecordProcess, ganger: Ganger, folder: Path, has_pods: bool

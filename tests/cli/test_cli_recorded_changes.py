@@ -12,7 +12,7 @@ CASES = {case["name"]: case for case in json.loads((FOLDER / "cases.json").read_
 RECORD = str(FOLDER / "day.jsonl.zst")
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=9, ci_one_in=3)
 @pytest.mark.parametrize("name", CASES)
 def test_answer_names_the_change(ganger, name):
     case = CASES[name]
@@ -22,7 +22,7 @@ def test_answer_names_the_change(ganger, name):
     assert [each for each in case["must_not"] if re.search(each, out)] == [], out
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("namespace", "commands"),
     [

@@ -39,7 +39,6 @@ def test_why_explains_coscheduling_kueue_and_gke_recordings(
         assert text in told
 
 
-@pytest.mark.slow
 def test_why_at_an_earlier_time_notes_when_the_log_ends(ganger: Ganger) -> None:
     """An answer can be about an earlier time, when less was there."""
     path = RECORDINGS / "clusters" / "foreign" / "volcano" / "gang-lacks-gpus.jsonl"
@@ -48,7 +47,6 @@ def test_why_at_an_earlier_time_notes_when_the_log_ends(ganger: Ganger) -> None:
     assert "3 wanted, 0 created" in told.out
 
 
-@pytest.mark.slow
 def test_why_labels_free_amounts_of_a_rack_by_rack_not_cluster(ganger: Ganger) -> None:
     path = RECORDINGS / "topology-no-rack-fits.jsonl"
     told = ganger("why", "ring", "--level", "2", "--at", "2026-11-30T04:13:46Z", "-f", str(path)).out

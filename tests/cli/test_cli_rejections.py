@@ -18,7 +18,6 @@ EXAMPLES = REPO / "examples/clusters"
 NO_GPU = "Insufficient nvidia.com/gpu"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("recording", "name", "expected"),
     [
@@ -99,7 +98,6 @@ def test_history_gives_the_reason_that_only_another_member_has(ganger, file, nam
     assert own_row.endswith(f"(Pod llm-2: {NO_GPU})")
 
 
-@pytest.mark.slow
 def test_tables_of_rejections_and_of_counts(ganger, golden):
     words = ("rejections", "-f", f"{RECORDINGS}/mixed-reasons.jsonl")
     listed = ganger(*words)
@@ -128,7 +126,6 @@ def test_text_stays_text_in_csv(ganger, words, column):
     assert row[column] == f"'{formula}"
 
 
-@pytest.mark.slow
 def test_only_the_table_explains_by_default(ganger):
     words = ("rejections", "-A", "-f", str(REPO / "examples/incidents/ran-yesterday.jsonl"))
     cause = "it needs 4 nodes with pool=train, and there are only 3"

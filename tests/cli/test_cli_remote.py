@@ -99,7 +99,6 @@ def test_history_prints_the_same_from_server_and_store(
     assert ganger(*words, "--server", reader) == ganger(*words)
 
 
-@pytest.mark.slow
 def test_why_finds_a_waiting_job_by_its_name_alone(position: str, reader: str, ganger: Ganger) -> None:
     found = ganger("why", "big", "--server", reader)
 
@@ -115,7 +114,6 @@ def test_diff_prints_the_same_from_server_and_store(position: str, reader: str, 
     assert ganger(*words, "--server", reader) == ganger(*words)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("about", [[], ["pg/big"], ["pod", "held"]])
 def test_timeline_prints_the_same_from_server_and_store(
     position: str, reader: str, ganger: Ganger, about: list[str]
@@ -154,14 +152,12 @@ def test_history_from_a_server_is_complete_across_pages(
     assert ganger.out("history", "pg", "big", "--server", reader) == ganger.out("history", "pg", "big")
 
 
-@pytest.mark.slow
 def test_reapplying_a_pvc_preserves_its_volume_name(server: str, ganger: Ganger) -> None:
     for changes, word in (({"spec.volumeName": "v"}, "created"), ({}, "unchanged")):
         claim = yaml.safe_dump(example("PersistentVolumeClaim", changes))
         assert ganger("apply", "--server", server, "-f", "-", stdin=claim).out.split()[1:] == [word]
 
 
-@pytest.mark.slow
 def test_apply_to_a_server_reports_each_change_and_honours_dry_run(
     memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
@@ -188,7 +184,6 @@ def test_apply_to_a_server_reports_each_change_and_honours_dry_run(
     assert "node/n4" not in ganger.out("get", "no", "-o", "name", "--server", server)
 
 
-@pytest.mark.slow
 def test_delete_on_a_server_honours_dry_run_and_ignore_not_found(
     memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
@@ -269,7 +264,6 @@ def test_unreachable_server_gives_a_cannot_be_reached_error(ganger: Ganger) -> N
     assert ganger.error("get", "pods", "--server", "http://127.0.0.1:1").startswith(error)
 
 
-@pytest.mark.slow
 def test_whatif_save_on_a_server_suggests_commands_with_that_server(server: str, ganger: Ganger) -> None:
     kept = ganger("whatif", "--save", "fork", "--server", server)
 
@@ -277,7 +271,6 @@ def test_whatif_save_on_a_server_suggests_commands_with_that_server(server: str,
     assert ganger("--cluster", "fork", "queue", "--server", server).code == 0
 
 
-@pytest.mark.slow
 def test_apply_to_a_server_writes_only_to_the_named_cluster(
     memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
@@ -288,7 +281,6 @@ def test_apply_to_a_server_writes_only_to_the_named_cluster(
     assert "node/n7" not in ganger.out("get", "no", "-o", "name")
 
 
-@pytest.mark.slow
 def test_config_can_be_shown_set_and_validated_through_a_server(
     memory_cluster: MemoryCluster, server: str, ganger: Ganger
 ) -> None:
@@ -313,7 +305,6 @@ def test_config_can_be_shown_set_and_validated_through_a_server(
     )
 
 
-@pytest.mark.slow
 def test_config_set_works_for_a_new_cluster_on_a_server(server: str, ganger: Ganger) -> None:
     document = ganger.out("config", "show")
     words = ["--cluster", "new", "config", "set", "--server", server, "-f", "-"]

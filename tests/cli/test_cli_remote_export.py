@@ -24,8 +24,6 @@ from support.running.threaded_server import listening, serving
 from support.running.tokens import token_of, write_tokens
 from support.stores.waiting import wait_for
 
-pytestmark = pytest.mark.slow
-
 
 @contextmanager
 def application_of(memory_cluster: MemoryCluster) -> Iterator[ASGIApp]:
@@ -39,7 +37,7 @@ def files_in(folder: Path) -> set[str]:
     return {each.name for each in folder.iterdir() if not each.name.startswith("ganger.db")}
 
 
-@pytest.mark.slow(ci_one_in=5)
+@pytest.mark.slow(one_in=10, ci_one_in=5)
 @pytest.mark.parametrize("is_pruned", [False, True])
 @pytest.mark.parametrize("window", ["", "--since 12", "--until 12", "--from 7 --to 14", "--since 9000d"])
 def test_export_from_a_server_equals_the_export_from_its_store(
@@ -58,6 +56,7 @@ def test_export_from_a_server_equals_the_export_from_its_store(
     assert ganger("replay", "file.zst").code == 0
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("window", ["", "--since 12", "--since 7 --until 14"])
 def test_redacted_export_from_a_server_equals_that_from_its_store(
     ganger: Ganger, memory_cluster: MemoryCluster, window: str
@@ -97,6 +96,7 @@ def test_only_a_reader_of_all_namespaces_gets_the_log(
         assert ganger.out("log", "export", "--server", url) == ganger.out("log", "export")
 
 
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 @pytest.mark.parametrize("fault", ["cut", "ended early", "changed"])
 def test_truncated_or_corrupt_download_leaves_the_existing_file_intact(
@@ -118,6 +118,7 @@ def test_truncated_or_corrupt_download_leaves_the_existing_file_intact(
     assert Path("log.zst").read_text() == "earlier"
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_export_interrupted_by_a_signal_leaves_no_partial_file(

@@ -52,7 +52,7 @@ def test_python_and_the_command_give_the_list_of_that_moment(ganger):
     assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *LLAMA, "--at", "33")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "name", ["kai/gang-lacks-gpus", "kueue/not-admitted-quota", "volcano/gang-fragmented"]
 )
@@ -69,7 +69,6 @@ def test_a_redacted_list_has_the_cause_and_no_name(ganger, name):
     assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *asked)
 
 
-@pytest.mark.slow
 def test_ctrl_c_prints_the_smallest_list_so_far(ganger, monkeypatch):
     def interrupt(bar, done, total=None, *, title=None):
         if title and done == 3:
@@ -82,7 +81,6 @@ def test_ctrl_c_prints_the_smallest_list_so_far(ganger, monkeypatch):
     assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *LLAMA)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("source", [("-f", LOG), ("--store", "my lab.db", "--cluster", "lab")])
 def test_a_cause_that_only_the_log_has_gets_an_export_that_has_it(ganger, source):
     ganger("log", "import", LOG, "--store", "my lab.db", "--cluster", "lab")
@@ -140,7 +138,7 @@ def test_a_server_gets_the_command_that_exports_its_log(ganger):
     assert "`ganger log export incident.jsonl.zst --server https://ganger.example`" in error
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "order", ["apiVersion ganger items kind", "items kind apiVersion ganger", "ganger kind apiVersion items"]
 )

@@ -14,7 +14,6 @@ from support.running.observed import RECORDINGS
 from support.stores.drafts import draft, drafts
 
 
-@pytest.mark.slow
 def test_log_prune_removes_only_events_before_the_given_moment(ganger: Ganger) -> None:
     sample_cluster(Path.cwd()).store.close()
     assert ganger.out("log", "prune", "--before", "36500d") == "removed 0 events\n"
@@ -25,7 +24,7 @@ def test_log_prune_removes_only_events_before_the_given_moment(ganger: Ganger) -
     assert "in the future" in ganger.error("log", "prune", "--before", "999")
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("recording", [None, "preemption-takes-whole-gang", "gang-lacks-gpus"])
 def test_commands_give_the_same_exit_codes_after_log_prune(ganger: Ganger, recording: str | None) -> None:
     if recording is None:

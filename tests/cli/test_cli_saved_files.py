@@ -207,7 +207,6 @@ def test_pod_gets_default_namespace_despite_garbage_in_unread_fields(ganger, fol
     assert ganger("why", "p", "-f", "odd.json").out.startswith("Pod default/p is Unschedulable")
 
 
-@pytest.mark.slow
 def test_diff_import_apply_and_delete_read_archives(ganger, folder):
     bundle = str(SAVED / "support-bundle.tar.gz")
     assert ganger("diff", "--from", bundle, "--to", str(SAVED / "must-gather.zip")).code == 0

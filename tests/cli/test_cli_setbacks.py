@@ -34,7 +34,7 @@ def stage_paused_hold(log):
     return cluster
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=5, ci_one_in=3)
 @pytest.mark.parametrize(
     ("stage", "words"),
     [

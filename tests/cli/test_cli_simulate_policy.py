@@ -25,7 +25,6 @@ def trace(folder: Path) -> None:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "logged", "order"),
     [

@@ -11,8 +11,6 @@ from ganger.testing.failures import save_log_to_file
 from ganger.testing.manifests import composite, group_with_pods
 from support.paths import DATA, REPO
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def save(folder, monkeypatch):

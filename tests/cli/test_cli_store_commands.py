@@ -87,7 +87,6 @@ def test_why_prints_the_verdict_and_exits_0_only_if_scheduled(
     assert result.out.splitlines()[0].partition(": ")[0].removesuffix(", and cannot start") == verdict
 
 
-@pytest.mark.slow
 def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -107,7 +106,6 @@ def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     assert whole["quorum"]["minCount"] == 2
 
 
-@pytest.mark.slow
 def test_why_lists_remedies_unless_the_deadline_is_zero(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -259,7 +257,6 @@ def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ga
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["log.jsonl", "log.jsonl.zst", "-"])
 def test_exported_log_imports_into_a_new_cluster_with_the_same_head(
     memory_cluster: MemoryCluster, ganger: Ganger, name: str
@@ -372,7 +369,6 @@ def test_run_and_history_give_the_reason_of_a_repeated_attempt(folder: Path, gan
     assert history.count("Insufficient cpu") == len(rejected)
 
 
-@pytest.mark.slow
 def test_run_prints_why_a_composite_pod_group_is_unschedulable(folder: Path, ganger: Ganger) -> None:
     MemoryCluster(folder).apply(
         node("n1", cpu="1"), composite("job", 1), *group_with_pods("g", 1, [2], parent="job")
@@ -427,7 +423,6 @@ def test_scenario_runner_filters_with_k_and_fails_if_none_is_selected(folder: Pa
     assert ganger.error("test", "none") == "error: no scenario found"
 
 
-@pytest.mark.slow
 def test_a_trace_is_simulated_into_the_store(folder: Path, ganger: Ganger, golden: Golden) -> None:
     (folder / "trace").mkdir()
     (folder / "trace" / "nodes.csv").write_text(

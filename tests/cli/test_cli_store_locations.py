@@ -115,7 +115,6 @@ def pooled(postgres_url):
         yield location
 
 
-@pytest.mark.slow
 def test_store_leaves_no_session_state_behind_in_pgbouncer(pooled):
     settings = (
         "SELECT current_setting('lock_timeout'), current_setting('idle_in_transaction_session_timeout')"

@@ -60,7 +60,6 @@ def test_store_and_cluster_flags_work_before_and_after_every_command(
     assert seen == [Settings("s.db", "lab")] * len(lines)
 
 
-@pytest.mark.slow
 def test_output_is_the_same_with_store_flags_before_or_after_the_command(
     ganger: Ganger, memory_cluster: MemoryCluster
 ) -> None:
@@ -133,7 +132,6 @@ def test_ui_on_a_store_rejects_unknown_cluster_and_namespace_flag(
     assert "-n is for a running cluster" in ganger.error("ui", "--store", "ganger.db", "-n", "team")
 
 
-@pytest.mark.slow
 def test_a_store_after_f_is_opened_as_a_store(ganger: Ganger, folder: Path, tmp_path: Path) -> None:
     (folder / "pod.json").write_text(json.dumps(pod("kept")))
     assert ganger("apply", "-f", "pod.json", "--store", "s.db", "--cluster", "lab").code == 0

@@ -15,7 +15,6 @@ MANIFESTS = yaml.safe_dump_all(
 )
 
 
-@pytest.mark.slow
 def test_apply_run_why_delete_and_replay_work_on_each_database(location: str, ganger: Ganger) -> None:
     store = ("--store", location)
 
@@ -31,7 +30,6 @@ def test_apply_run_why_delete_and_replay_work_on_each_database(location: str, ga
     assert ganger.out(*store, "log", "verify").endswith("verified\n")
 
 
-@pytest.mark.slow
 def test_postgres_is_upgraded_on_command_only(bare_postgres_url: str, ganger: Ganger) -> None:
     store = ("--store", bare_postgres_url)
 
@@ -43,7 +41,6 @@ def test_postgres_is_upgraded_on_command_only(bare_postgres_url: str, ganger: Ga
     assert ganger.out(*store, "apply", "-f", "-", stdin=MANIFESTS).count("created") == 4
 
 
-@pytest.mark.slow
 def test_a_log_keeps_its_hash_in_another_database(postgres_url: str, ganger: Ganger, folder: Path) -> None:
     ganger.out("apply", "-f", "-", stdin=MANIFESTS)
     ganger("run", "--until-settled", "--virtual-time")
@@ -53,7 +50,6 @@ def test_a_log_keeps_its_hash_in_another_database(postgres_url: str, ganger: Gan
     assert ganger.out("--store", postgres_url, "replay") == ganger.out("replay")
 
 
-@pytest.mark.slow
 def test_forks_log_windows_and_redaction_work_on_postgres(
     postgres_url: str, ganger: Ganger, folder: Path
 ) -> None:

@@ -219,7 +219,6 @@ def check_import(data: st.DataObject, file: bytes, about: Event) -> None:
             assert known, (words, answer)
 
 
-@pytest.mark.slow
 def test_unmodified_fixture_log_imports_and_replays(events: Events) -> None:
     with TemporaryDirectory() as folder, chdir(folder):
         Path("log").write_bytes(file_of(events))
@@ -228,7 +227,7 @@ def test_unmodified_fixture_log_imports_and_replays(events: Events) -> None:
         assert {event["type"] for event in events} >= {"PodEvicted", "PodNominated", "CompositePodGroupAdded"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize("number", range(9, FORMAT))
 def test_a_window_that_an_earlier_release_exported_is_replayed(number: int, tmp_path: Path) -> None:
     """Before FORMAT is raised, export a window with `log export --since` and put it beside this file."""

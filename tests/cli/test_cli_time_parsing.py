@@ -139,7 +139,6 @@ def test_times_count_from_the_end_of_a_served_file(ganger: Ganger, folder: Path,
         assert not server.get("/ganger/v1/rejections?until=2026-03-02")["items"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("zone", ["Asia/Tokyo"], indirect=True)
 def test_times_count_from_the_end_of_a_file_in_python(zone: None) -> None:
     with open_cluster(INCIDENT) as cluster:

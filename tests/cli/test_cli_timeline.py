@@ -37,14 +37,12 @@ def _pod(name: str) -> tuple[Kind, str]:
     return POD, f"default/{name}"
 
 
-@pytest.mark.slow
 def test_timeline_of_the_cluster_matches_golden_output(
     story: MemoryCluster, ganger: Ganger, golden: Golden
 ) -> None:
     golden("timeline", ganger.out("timeline"))
 
 
-@pytest.mark.slow
 def test_timeline_of_a_gang_matches_golden_output(
     story: MemoryCluster, ganger: Ganger, golden: Golden
 ) -> None:
@@ -54,7 +52,6 @@ def test_timeline_of_a_gang_matches_golden_output(
     golden("timeline-gang", found.out)
 
 
-@pytest.mark.slow
 def test_no_line_is_wider_than_a_terminal(story: MemoryCluster, ganger: Ganger) -> None:
     assert max(map(len, ganger.out("timeline", "podgroup/big").splitlines())) <= 80
 
@@ -67,7 +64,6 @@ def test_timeline_falls_back_to_ascii_if_blocks_cannot_be_printed(
     assert ganger.out("timeline").isascii()
 
 
-@pytest.mark.slow
 def test_timeline_json_has_object_attempts_and_limited_points(story: MemoryCluster, ganger: Ganger) -> None:
     found = json.loads(ganger.out("timeline", "podgroup/big", "--from", "0", "--points", "10", "-o", "json"))
 

@@ -53,7 +53,6 @@ def test_ui_opens_the_browser_and_stops_on_sigterm_or_sighup(tmp_path: Path, num
         assert stop(process, number) in (0, 130)
 
 
-@pytest.mark.slow
 def test_signal_while_ui_reads_stdin_leaves_no_temporary_files(tmp_path: Path) -> None:
     with running_ui(tmp_path, "-f", "-") as process:
         process.stdin.write(" " * 2**21)  # more than a pipe holds, so it is copying now

@@ -44,7 +44,6 @@ def test_whatif_shows_the_preemption_caused_by_a_high_priority_pod(
     golden("whatif-eviction", ganger("whatif", "--at", NOW, "-f", "vip.yaml").out)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["node", "node-before-its-pods-end"])
 def test_whatif_deleting_a_node_reports_its_gang_as_affected(
     memory_cluster: MemoryCluster, ganger: Ganger, golden: Golden, name: str
@@ -56,7 +55,6 @@ def test_whatif_deleting_a_node_reports_its_gang_as_affected(
     golden(f"whatif-{name}", found.out)
 
 
-@pytest.mark.slow
 def test_whatif_reports_podgroups_and_composites_falling_below_minimum(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -138,7 +136,6 @@ def test_whatif_lists_a_new_scheduler_config_as_a_change(
     assert "\nWhat if  KubeSchedulerConfiguration configured\n" in found.out
 
 
-@pytest.mark.slow
 def test_whatif_save_stores_the_fork_as_a_new_queryable_cluster(
     memory_cluster: MemoryCluster, ganger: Ganger, more: str
 ) -> None:

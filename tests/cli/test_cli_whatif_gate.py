@@ -103,7 +103,6 @@ def test_require_start_exits_2_if_the_deadline_stops_the_simulation(ask):
     assert ask([job(suspend=True)], "--require-start", "--deadline", "0").code == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manifest", "change"),
     [
@@ -132,7 +131,6 @@ def test_whatif_warns_if_the_submitted_job_already_exists(ask):
     assert "  Warning      this Job exists already" in ask([job()], cluster=[*ALONE, job()]).out
 
 
-@pytest.mark.slow
 def test_remedy_for_an_existing_node_includes_its_kubectl_command(ask):
     cordoned = {**NODES[1], "spec": {"unschedulable": True}}
     assert "kubectl uncordon b" in ask([job(pods=2)], cluster=[NODES[0], cordoned, *ALONE[2:]]).out
@@ -174,7 +172,6 @@ def test_library_whatif_cannot_tell_whether_an_unknown_kind_starts(folder):
         assert [(each.kind, each.starts) for each in cluster.whatif(MODEL).submitted] == [("Model", None)]
 
 
-@pytest.mark.slow
 def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, memory_cluster):
     with serving(memory_cluster) as url:
         codes = [ask([each], "--require-start", "--server", url).code for each in (job(gpus=0), job(gpus=99))]
@@ -183,7 +180,6 @@ def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, memory_cluster):
     assert unknown.out.startswith("Cannot tell whether Model default/owl")
 
 
-@pytest.mark.slow
 def test_require_start_understands_the_response_of_an_older_server(ask, memory_cluster, monkeypatch):
     old = json.loads(ask([job(pods=3)], "-o", "json").out)
     fields = ("kind", "namespace", "name", "starts", "findings")

@@ -115,7 +115,6 @@ def test_drain_evicts_the_pod_of_an_operators_daemon_set(ganger, dump):
     assert ganger(*dump(node("a"), daemon), "--drain", "a").out.startswith("The drain stops Pods of 1 job")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", ["apps/v1", "example.com/v1"])
 def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump, version):
     daemon = owned(running("agent", cpu="6"), "DaemonSet", "agent", version)
@@ -128,7 +127,6 @@ def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump, versio
     assert "web-" not in told.partition("Still waiting")[0]
 
 
-@pytest.mark.slow
 def test_jobs_still_waiting_are_grouped_by_cause(ganger, dump):
     waiting = [pod(f"big-{n}", gpu=9 + n) for n in range(8)]
     for n in range(6):
@@ -159,7 +157,6 @@ def test_whatif_rejects_unknown_nodes_and_bad_add_nodes_options(ganger, dump, wo
     assert told in refusal(ganger, *dump(node("a")), *words.split())
 
 
-@pytest.mark.slow
 def test_replacement_of_a_drained_pod_gets_new_ephemeral_claims(memory_cluster, ganger, dump):
     fast = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}}
     fast |= {"provisioner": "example.com/disk", "volumeBindingMode": "WaitForFirstConsumer"}
@@ -183,7 +180,6 @@ def test_replacement_of_a_drained_pod_gets_new_ephemeral_claims(memory_cluster, 
     assert ganger("--cluster", "two", "log", "verify").code == 0
 
 
-@pytest.mark.slow
 def test_jobs_that_differ_only_in_their_images_have_one_cause(ganger, dump):
     waiting = [pod(f"big-{n}", gpu=9) for n in range(30)]
     for n, each in enumerate(waiting):

@@ -32,7 +32,6 @@ def three_in_turn(folder: Path) -> MemoryCluster:
     return cluster.wait(7200)
 
 
-@pytest.mark.slow
 def test_a_configuration_is_no_submitted_job(three_in_turn: MemoryCluster, ganger: Ganger) -> None:
     file = _write_configuration(podMaxBackoffSeconds=20)
     assert ganger.out("whatif", "--config", file).startswith("No jobs affected\n")
@@ -49,7 +48,6 @@ def test_require_start_judges_only_the_job_beside_a_configuration(folder: Path, 
     assert (result.code, result.out.splitlines()[0]) == (0, "Job research/sweep would start")
 
 
-@pytest.mark.slow
 def test_the_largest_shift_of_a_start_comes_first(three_in_turn: MemoryCluster, ganger: Ganger) -> None:
     result = ganger(*MORE_NODES)
     assert result.out.startswith("2 of 3 jobs affected: 2 start up to 98m earlier\n")
@@ -59,7 +57,6 @@ def test_the_largest_shift_of_a_start_comes_first(three_in_turn: MemoryCluster, 
         assert ganger(*MORE_NODES, "--server", url) == result
 
 
-@pytest.mark.slow
 def test_another_order_shows_which_job_gains_and_which_pays(
     three_in_turn: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -75,7 +72,6 @@ def test_another_order_shows_which_job_gains_and_which_pays(
     ]
 
 
-@pytest.mark.slow
 def test_an_agent_gets_the_largest_shift_first(three_in_turn: MemoryCluster) -> None:
     with in_process(store="ganger.db") as agent:
         named = agent.ask("whatif", name="pod/b", at="2026-01-01T00:02:00Z", add_nodes=1, like="n1")

@@ -34,7 +34,7 @@ def kept_files() -> dict[str, bytes]:
     return {str(each): each.read_bytes() for each in Path().rglob("*~")}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_export_keeps_each_other_file_once(ganger: Ganger, export: list[str]) -> None:
     ganger("log", "export", "-f", "-", "--until", "5", "short.zst", stdin=INCIDENT.decode())
     ganger("log", "export", "-f", "-", "--redact", "redacted", stdin=INCIDENT.decode())
@@ -56,7 +56,7 @@ def test_export_keeps_each_other_file_once(ganger: Ganger, export: list[str]) ->
     assert ganger("replay", "log.zst.~2~").code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_export_replaces_an_earlier_export_of_the_same_log(
     ganger: Ganger, memory_cluster: MemoryCluster, export: list[str]
 ) -> None:

@@ -12,8 +12,6 @@ from ganger.domain.workloads.read_kinds.published_policy import POLICY, policy_a
 from ganger.testing.manifests import group, node, pod, priority_class
 from support.real_cluster.cluster import gang_labels
 
-pytestmark = pytest.mark.slow
-
 ROOT = Path(__file__).parents[2]
 GPU_POLICY = ROOT / "examples/policy-gpu.yaml"
 OLD_LOG = str(ROOT / "tests/data/ignored_labels/c5d04ca0.jsonl")
@@ -110,7 +108,7 @@ def test_in_a_file_only_the_pods_of_ganger_wait_for_their_minimum(ganger, schedu
     assert (code == "scheduling.minimum") == waits
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=6, ci_one_in=3)
 @pytest.mark.parametrize("scheduler", ["ganger", "default-scheduler"])
 @pytest.mark.parametrize(
     ("minimums", "first"),

@@ -134,7 +134,6 @@ def test_why_of_a_workload_explains_its_gang(ganger):
     assert (told.code, LACKS_A_GPU in told.unwrapped) == (1, True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-priority", "k138-counter-value-from"])
 def test_a_redacted_log_gives_the_same_answer(ganger, name):
     ganger("log", "import", write_dump(read_dump(name)))

@@ -20,7 +20,7 @@ ctypes.CDLL(None).malloc_stats()
 """
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc has such arenas")
 @pytest.mark.parametrize(("variables", "arenas"), [({}, 1), ({"MALLOC_ARENA_MAX": "3"}, 3)])
 def test_threads_share_one_arena_unless_the_environment_asks_for_more(variables, arenas):

@@ -7,8 +7,6 @@ import pytest
 
 from ganger.testing.manifests import group, node, pod
 
-pytestmark = pytest.mark.slow
-
 REMEDY = "set status.allocatable.pods of node a to 110"
 
 

@@ -19,8 +19,6 @@ from support.pages.html_pages import Page
 from support.paths import REPO
 from support.running.api_world import GANGER_V1
 
-pytestmark = pytest.mark.slow
-
 LOG = REPO / "examples/incidents/ran-yesterday.jsonl"
 GANG = "namespaces/lab/podgroups/nightly"
 WORDS = "node n2 went from pool=train to pool=serving"
@@ -93,6 +91,7 @@ def test_story_names_the_change_after_it_was_undone_and_the_gang_has_started(gan
     assert "it started" in story.partition(STORY_LINE)[2]
 
 
+@pytest.mark.slow
 def test_page_and_story_name_the_whole_operation(ganger, folder):
     path = str(folder / "ganger.db")
     with closing(open_store(path, create=True)) as store:
@@ -115,6 +114,7 @@ def test_page_and_story_name_the_whole_operation(ganger, folder):
     assert any(each.endswith(line) for each in story["items"][-1]["lines"])
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("query", ["", "?at=2026-03-02T23:00:00Z"], ids=["now", "past"])
 def test_page_has_the_change_and_a_mark_that_links_to_its_event(served, query):
     html = served.client.get(f"/ui/{GANG}{query}").text
@@ -132,6 +132,7 @@ def test_chart_of_another_period_has_no_mark(served):
     assert 'class="changes"' not in html
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("position", [None, POSITION])
 def test_changes_has_one_answer_in_the_command_the_server_and_python(ganger, served, position):
     words = ["changes", "--all", "--since=5", "--until=38", "-ojson", *([str(position)] if position else [])]
@@ -143,6 +144,7 @@ def test_changes_has_one_answer_in_the_command_the_server_and_python(ganger, ser
         assert (code, json.loads(output)) == (1, json.loads(msgspec.json.encode(answer)))
 
 
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [
@@ -168,6 +170,7 @@ def test_changes_of_a_dump_gets_the_hint_to_record(ganger):
     assert "`ganger record`" in result.err
 
 
+@pytest.mark.slow
 def test_mcp_lists_the_operation_and_then_gives_its_remedy():
     with in_process(LOG) as agent:
         (listed,) = agent.ask("changes", name="podgroup/night")["items"]
@@ -178,6 +181,7 @@ def test_mcp_lists_the_operation_and_then_gives_its_remedy():
     assert (elsewhere["items"], elsewhere["anyHurt"]) == ([], True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("query", ["", "?since=2 Mar 2026 12:00&until=38", "?from=5&to=2999-01-01T00:00:00Z"])
 def test_page_changes_has_a_mark_that_leads_to_the_operation(served, query):
     html = served.client.get(f"/ui/changes{query}").text

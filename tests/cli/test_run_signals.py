@@ -21,7 +21,7 @@ LINES = (1, 2, 3, 5, 8, 13, 21, 34, 55, 89, 144, 233, 377, 610, 987)
 """Lines of Python at which the main thread is interrupted, from the start of its worker on."""
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("number", "code"), [(15, 0), (2, 130)], ids=["SIGTERM", "Ctrl-C"])
 def test_signal_at_any_moment_stops_run_cleanly_and_releases_the_lease(
     number: int, code: int, sqlite_path: Path

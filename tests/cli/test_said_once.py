@@ -9,7 +9,6 @@ from support.objects.job_objects import batch_job, owned
 from support.paths import DATA
 
 COPIES = DATA / "copies"
-pytestmark = pytest.mark.slow
 
 
 def saved(path, objects):

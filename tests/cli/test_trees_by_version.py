@@ -98,14 +98,12 @@ def test_1_38_allows_a_child_that_is_stricter_than_its_parent(ganger):
     assert submit(ganger, 38, [composite("root", **BASIC), *leaf("a", "root", **ALL)]).code == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("minor", "remedy"), [(37, "recreate the tree"), (38, "lower minGroupCount")])
 def test_why_lowers_min_group_count_in_place_only_in_1_38(ganger, minor, remedy):
     objects = cluster_of(minor, composite("root", 2), *leaf("a", "root"), *leaf("b", "root"))
     assert remedy in ganger("why", "cpg/root", "-f", saved("dump.json", objects)).unwrapped
 
 
-@pytest.mark.slow
 def test_a_redacted_window_keeps_the_workloads_apart_and_hides_their_names(ganger):
     assert ganger("log", "import", saved("dump.json", cluster_of(38, *TWO_WORKLOADS))).code == 0
     assert ganger("log", "export", "--since", "5", "--redact", "window.jsonl").code == 0

@@ -1,7 +1,5 @@
 """`whatif` on a saved cluster: with another policy, and with a fault of ganger."""
 
-import pytest
-
 from ganger.cli.main import run
 from ganger.domain.log.events import PodDeleted
 from ganger.whatif import whatif
@@ -12,7 +10,6 @@ from support.paths import DATA, REPO
 COPIES = DATA / "copies"
 BLOCKED = "whatif", "-f", str(COPIES / "cause-twice-job.json"), "--from", str(COPIES / "cause-twice.json.gz")
 IMPOSSIBLE = [PodDeleted(key="asr/absent", uid="absent")]
-pytestmark = pytest.mark.slow
 
 
 def test_config_applies_the_policy_gpu(ganger):

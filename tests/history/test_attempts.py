@@ -18,7 +18,6 @@ from support.paths import DATA
 from support.running.observed import added, observed, recorded, refused
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("recording", "lines"), [("volcano/gang-fragmented", 64), ("kai/gang-lacks-gpus", 63)]
 )
@@ -34,14 +33,12 @@ def test_all_commands_count_the_rejections_of_a_gang(recording, lines, tmp_path)
     assert sum(map(int, re.findall(r"(\d+) failed attempt", story))) == len(rejections)
 
 
-@pytest.mark.slow
 def test_wait_for_quota_is_no_attempt(capsys, monkeypatch):
     log = str(DATA / "stories" / "quota-wait.jsonl.zst")
     out = Ganger(capsys, monkeypatch)("timeline", "job/train", "-n", "team", "-o", "json", "-f", log)[1]
     assert {each["outcome"] for each in json.loads(out)["attempts"]} == {"scheduled"}
 
 
-@pytest.mark.slow
 def test_timeline_of_job_without_gang_has_the_attempts_of_all_its_pods(tmp_path, capsys, monkeypatch):
     job, *pods = job_with("whole", "train", 2, "Unbound", "Unbound")
     refusals = [{"type": "MODIFIED", "object": refused(each, "no room")} for each in pods]

@@ -161,7 +161,6 @@ def test_timeline_caches_the_totals_it_computes_for_a_gap_in_the_log(live: Live)
     )
 
 
-@pytest.mark.slow
 def test_first_open_of_a_log_caches_correct_totals_samples(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:

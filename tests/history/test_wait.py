@@ -184,7 +184,7 @@ def _overtakers_by_full_scan(live: Live, since: int) -> dict[str, tuple[int, str
     }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("seed", range(rounds(3, full=10)))
 def test_overtakers_including_deleted_ones_match_a_full_log_scan(sqlite_store: Store, seed: int) -> None:
     random = Random(seed)

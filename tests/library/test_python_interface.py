@@ -40,7 +40,6 @@ def incident():
         yield cluster
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ask", "words"),
     [
@@ -63,7 +62,6 @@ def test_library_methods_return_the_same_json_as_cli_commands(ganger, incident, 
     assert as_json(ask(incident)) == json.loads(ganger(*words.split(), str(INCIDENT), "-o", "json").out)
 
 
-@pytest.mark.slow
 def test_history_equals_http_api_history_and_has_typed_payloads(incident, ganger, folder):
     assert ganger("log", "import", str(INCIDENT)).code == 0
     with serving(folder, "--read-only") as server:
@@ -97,7 +95,6 @@ def test_whatif_accepts_dicts_text_or_paths_and_does_not_mutate_them(incident, t
     assert incident.whatif(configuration=configuration(ganger={"policy": "gpu"})).changes
 
 
-@pytest.mark.slow
 def test_at_argument_accepts_datetime_timedelta_or_string(incident):
     end = incident.history(GANG).items[-1].event
     moment = datetime.fromtimestamp(end.at / 10**6, UTC)
@@ -134,7 +131,6 @@ def test_a_running_cluster_is_listed_once_for_several_questions(ganger, folder):
     assert cluster.why(f"{first.kind}/{first.name}").object.name == first.name
 
 
-@pytest.mark.slow
 def test_opened_store_is_not_modified_and_shows_later_writes(ganger, tmp_path):
     store = tmp_path / "lab.db"
     ganger("--store", store, "--cluster", "lab", "apply", "-f", REPO / "examples/quickstart/train.yaml")
@@ -195,7 +191,6 @@ def test_invalid_argument_raises_error_that_names_the_problem(incident, ask, mes
         ask(incident)
 
 
-@pytest.mark.slow
 def test_unclosed_cluster_prints_nothing_and_leaves_no_temp_files(monkeypatch, capfd, tmp_path):
     monkeypatch.setattr(console, "is_terminal", lambda _: True)
     set_display(console.StderrDisplay())
@@ -217,7 +212,6 @@ def test_events_and_state_are_those_of_the_log_and_belong_to_the_caller(incident
     assert incident.state == library.fold(library.State(), events)
 
 
-@pytest.mark.slow
 def test_events_and_state_follow_a_store_through_a_prune():
     machine = ClusterMachine()
     machine.apply([node("a")])

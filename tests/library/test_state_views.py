@@ -11,7 +11,6 @@ from ganger.testing.logged_objects import LoggedObjects
 from ganger.testing.manifests import composite, group_with_pods, priority_class
 
 
-@pytest.mark.slow
 @given(memory_clusters(min_size=12))
 def test_views_agree_with_the_model_and_change_nothing(cluster):
     model = LoggedObjects(cluster.events)

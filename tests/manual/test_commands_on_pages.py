@@ -69,7 +69,7 @@ def expected_exit_code(command, shown):
     return 1 if ends_with_question and " is Scheduled" not in shown else 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(REPO).as_posix())
 def test_each_command_prints_what_its_page_shows(page, prod, tmp_path, golden_page):
     (tmp_path / "examples").symlink_to(REPO / "examples")

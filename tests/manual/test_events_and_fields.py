@@ -113,7 +113,6 @@ def csv_table(schemas):
     return table(["column", "type", "meaning"], rows)
 
 
-@pytest.mark.slow
 def test_fields_page_is_current(openapi, golden_page):
     schemas = openapi["components"]["schemas"] | {"WhatIfRequest": request_body_schema(WhatIfRequest)}
     for name, schema in described_schemas(WITHOUT_A_ROUTE).items():

@@ -8,7 +8,6 @@ from contextlib import closing
 from types import SimpleNamespace
 from typing import get_args
 
-import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -106,7 +105,6 @@ def test_metrics_reference_has_every_metric_and_alert(tmp_path, golden_page):
     assert [each for each in label_values if f"`{each}`" not in page.read_text()] == []
 
 
-@pytest.mark.slow
 def test_recorder_exports_the_series_that_the_guide_shows(tmp_path):
     page = (REPO / "docs/monitor.md").read_text()
     (options,) = re.findall(r"^    ganger record (.+)", page, re.MULTILINE)

@@ -11,8 +11,6 @@ from support.paths import REPO
 
 (EXAMPLE,) = (each for each in python_blocks(REPO / "docs/testing.md") if "@rule" in each)
 
-pytestmark = pytest.mark.slow
-
 
 def names_defined_by(source):
     names = {"__name__": __name__}
@@ -31,6 +29,7 @@ def test_the_rule_brings_the_gang_to_its_quorum():
     machine.teardown()
 
 
+@pytest.mark.slow
 def test_hypothesis_finds_a_quorum_that_is_met_too_early(monkeypatch, tmp_path):
     monkeypatch.setenv(FOLDER_VARIABLE, str(tmp_path))
     case = names_defined_by(EXAMPLE.replace('group("train", 3)', 'group("train", 1)'))["TestGang"]

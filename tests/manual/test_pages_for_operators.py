@@ -122,7 +122,6 @@ class Terminal(ExitStack):
         self._server.client.patch(path, content=json.dumps(changes), headers=headers)
 
 
-@pytest.mark.slow
 def test_access_page_lets_a_user_read_only_one_namespace(tmp_path):
     with Terminal("access.md", tmp_path) as terminal:
         terminal.follow("Secure a server")

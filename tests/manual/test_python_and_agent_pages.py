@@ -22,7 +22,6 @@ def test_python_example_prints_what_its_page_shows(golden_page, page):
     golden_page(page, with_generated(page, {"output": f"```text\n{printed}```"}))
 
 
-@pytest.mark.slow
 def test_agent_examples_match_the_real_tool_output(golden_block):
     page = REPO / "docs/agents.md"
     ((line, tool, arguments),) = re.findall(r"^    (> (\w+) (.+))$", page.read_text(), re.MULTILINE)

@@ -4,8 +4,6 @@ import json
 import subprocess
 from contextlib import closing
 
-import pytest
-
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.commands.forking import search_path
 from support.commands.record_process import RecordProcess
@@ -16,7 +14,6 @@ PAGE = REPO / "docs" / "record.md"
 WHY = "ganger why llm | head -4"
 
 
-@pytest.mark.slow
 def test_the_record_explains_a_waiting_gang(tmp_path, monkeypatch, golden_block):
     monkeypatch.chdir(tmp_path)
     items = json.loads((REPO / "examples/clusters/native.json").read_text())["items"]

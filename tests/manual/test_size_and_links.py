@@ -24,7 +24,6 @@ def test_guide_page_begins_with_an_example(page):
     assert len(introduction.split()) <= 120
 
 
-@pytest.mark.slow
 def test_pages_that_messages_and_comments_name_exist():
     files = (path for folder in SHIPPED_FOLDERS for path in (REPO / folder).rglob("*"))
     texts = (

@@ -141,7 +141,6 @@ def test_skipping_repeated_refusals_changes_no_event_except_attempts(play, seed,
     assert fast.attempts + fast.worker.skipped == plain.attempts
 
 
-@pytest.mark.slow
 def test_queue_of_identical_jobs_costs_only_a_few_refusals_per_job(monkeypatch):
     def sweep(played, _):
         jobs = (pod(f"j{number}", cpu=1000, annotations={RUN_SECONDS: "60"}) for number in range(100))

@@ -159,7 +159,6 @@ def test_run_time_is_observed_or_estimated_from_similar_jobs(sqlite_store):
     assert [each.partition(" (")[0] for each in story.load().limits] == ["the run times of unfinished jobs"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
 def test_named_gpu_resource_gives_the_same_figures_as_a_known_one(tmp_path, policy):
     load = load_of_trace(made_up_trace(tmp_path, jobs=40, nodes=4))

@@ -1,7 +1,5 @@
 """The load of a store of `ganger schedule`, in which Pods leave their gangs and follow leaders."""
 
-import pytest
-
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.plan.recorded_load import read_load_from_store
@@ -24,7 +22,6 @@ def test_gang_deleted_while_pending_has_all_its_pods_in_the_load(sqlite_store):
     assert [(each.count, each.group) for each in job.pods] == [(4, 0)]
 
 
-@pytest.mark.slow
 def test_jobset_leader_gets_the_rack_node_selector_of_its_followers(sqlite_store):
     world, units = Racks(), [job_of_set("train", 3, index=n, replicas=2) for n in range(2)]
     too_large = job_of_set("large", 4)

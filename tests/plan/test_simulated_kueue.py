@@ -257,7 +257,6 @@ JOBS = st.lists(
 ).map(lambda jobs: sorted(jobs, key=lambda each: each[-1].submit_s))
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(25, full=100))
 @given(JOBS)
 def test_unlimited_quota_changes_no_wait(jobs):
@@ -265,7 +264,6 @@ def test_unlimited_quota_changes_no_wait(jobs):
     assert run(load) == run(replace(load, queues=()))
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(60, full=100))
 @given(JOBS, st.data(), st.booleans(), SMALL)
 def test_admissions_never_exceed_quota_borrowing_or_lending_limits(jobs, data, is_fair, evict_s):

@@ -14,8 +14,6 @@ import pytest
 
 from support.paths import REPO
 
-pytestmark = pytest.mark.slow
-
 SKIPPING = """
 import pytest
 
@@ -93,7 +91,7 @@ def _pytest(
     )
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=5, ci_one_in=3)
 @pytest.mark.parametrize(
     ("ci", "skipped", "expected"),
     [
@@ -112,6 +110,7 @@ def test_skipping_a_required_test_fails_the_run_only_in_ci(
     assert "1 passed, 1 skipped" in run.stdout
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("size", "words", "expected"),
     [
@@ -127,6 +126,7 @@ def test_size_decides_which_cases_of_slow_tests_run_unless_tests_are_named(
     assert expected in _pytest(tmp_path, SAMPLED, "true", *words, size=size).stdout
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("version", [None, "v1.20.2"])
 def test_missing_or_old_program_is_named_in_one_line_and_fails_ci(version, tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
@@ -156,6 +156,7 @@ def test_subprocess_gets_sigint_even_if_pytest_inherited_it_as_ignored(tmp_path:
         signal.signal(signal.SIGINT, handler)
 
 
+@pytest.mark.slow
 def test_hanging_hypothesis_test_times_out_and_the_next_test_runs(tmp_path: Path, monkeypatch) -> None:
     assert "PYTEST_TIMEOUT" in os.environ
     monkeypatch.setenv("PYTEST_TIMEOUT", "2")
@@ -164,6 +165,7 @@ def test_hanging_hypothesis_test_times_out_and_the_next_test_runs(tmp_path: Path
     assert "TimeLimitExceeded: Timeout" in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("profile", "is_repeated"), [("", True), ("soak", False)])
 def test_hypothesis_examples_are_deterministic_except_in_soak_profile(
     profile: str, is_repeated: bool, tmp_path: Path, monkeypatch

@@ -2,7 +2,6 @@
 
 from random import Random
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -49,7 +48,6 @@ def fits_outside(busy, job, racks):
     return most >= (job.pods if job.is_gang else 1)
 
 
-@pytest.mark.slow
 @given(busy_clusters(waiting=(2, 5), messages=False), st.integers(0, 99), st.sampled_from([1, 0.7, 0.3]))
 def test_listed_job_waits_only_if_it_fits_outside_the_racks_that_bar_it(busy, seed, share):
     label_pods_with_job_names(busy)

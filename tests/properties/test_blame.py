@@ -60,7 +60,6 @@ def steps_without(day, named, kept=None):
             yield step
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", sorted({*range(rounds(4, full=400)), *SEEDS_OF_FAULTS}))
 def test_named_changes_are_enough_and_each_is_needed(tmp_path, seed):
     day = random_day(seed)

@@ -73,7 +73,6 @@ def test_answers_with_caches_equal_those_without(location, tmp_path, seed, sourc
             assert_answers_need_no_caches(installation, tmp_path / f"copy-{number}.db", random)
 
 
-@pytest.mark.slow
 def test_a_node_that_is_seen_late_after_a_cut_counts_alike_without_caches(tmp_path):
     location = tmp_path / "ganger.db"
     open_new_store(location).close()

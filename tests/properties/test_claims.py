@@ -31,7 +31,6 @@ from support.suite.rounds import rounds
 PAUSES = (0, 11, 11, 11, 601)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=12)))
 @pytest.mark.parametrize("policy", POLICIES)
 def test_decisions_are_atomic_and_never_allocate_a_device_or_volume_twice(seed: int, policy: str) -> None:

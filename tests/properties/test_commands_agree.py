@@ -42,7 +42,6 @@ def test_commands_agree_on_gpus_stage_and_start_in_recorded_clusters(path: Path,
         assert disagreements(cluster) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["best-domain-of-tree", "either-job-would-do"])
 def test_commands_agree_on_a_tree_that_several_jobs_share(name: str, tmp_path: Path) -> None:
     with observed(tmp_path, added(*SAVED[f"least_remedies/{name}/cluster.json.gz"]), listed=True) as cluster:

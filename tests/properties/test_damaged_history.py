@@ -220,7 +220,6 @@ def test_reader_gives_the_intact_answer_or_names_what_it_left_out(name, whole, t
     assert not faults, "\n".join(faults)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["incident"])
 def test_report_continues_its_jobs_after_the_span_and_saves_nothing_of_them(whole):
     intact = jobs_in(whole.path)
@@ -240,7 +239,6 @@ def test_report_continues_its_jobs_after_the_span_and_saves_nothing_of_them(whol
     assert jobs_in(whole.path) == intact
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["incident"])
 def test_changes_calls_nothing_harmless_after_it_has_skipped_damage(whole):
     keep_only_snapshots(whole.path)

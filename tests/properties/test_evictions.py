@@ -180,7 +180,7 @@ def check_crowded_cluster(random: Random, steps: int, rules: float) -> MemoryClu
     return pods_on_nodes.cluster
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("rules", [pytest.param(0, id="no rules"), pytest.param(0.3, id="rules")])
 @given(random=st.randoms(use_true_random=False), steps=st.integers(1, 12))
 def test_no_eviction_is_useless_and_no_preemptor_misses_its_retry(

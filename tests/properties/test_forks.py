@@ -84,7 +84,6 @@ STEPS = st.lists(
 )
 
 
-@pytest.mark.slow
 @given(NODES, STEPS, st.data())
 def test_whatif_without_changes_finds_no_difference_and_writes_nothing(
     new_live: Callable[[], Live], nodes: list[Manifest], steps: list[Step], data: st.DataObject
@@ -102,7 +101,6 @@ def test_whatif_without_changes_finds_no_difference_and_writes_nothing(
     assert live.cluster.log.head() == before
 
 
-@pytest.mark.slow
 @given(NODES, STEPS, st.data())
 def test_log_of_a_fork_replays_to_the_same_decisions_and_state(
     new_live: Callable[[], Live], nodes: list[Manifest], steps: list[Step], data: st.DataObject

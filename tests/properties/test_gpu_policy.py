@@ -148,7 +148,6 @@ def expected_end(pod, now):
     return min(2 * now - since, deadline if deadline >= now else inf)
 
 
-@pytest.mark.slow
 def test_state_machine_detects_short_jobs_backfilled_onto_held_nodes(sqlite_store):
     machine = DrainingMachine(sqlite_store)
     jobs = [{"gpus": 1, "activeDeadlineSeconds": limit} for limit in (10, 8)]

@@ -74,7 +74,7 @@ def imported(log: EventLog, file: bytes) -> EventLog:
     return log
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @settings(max_examples=rounds(5, full=100))
 @given(default_clusters(min_size=4, max_size=25), st.data())
 def test_exported_log_window_has_same_states_as_the_whole_log(
@@ -103,7 +103,7 @@ def test_exported_log_window_has_same_states_as_the_whole_log(
     assert again.getvalue().partition(b"\n")[2] == out.getvalue().partition(b"\n")[2]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @settings(max_examples=rounds(5, full=100))
 @given(default_clusters(min_size=4, max_size=25), st.data())
 def test_redacted_log_has_same_decisions_and_leaks_no_original_name(

@@ -62,7 +62,6 @@ def test_each_job_that_a_remedy_names_is_needed(seed):
         assert not any(tree.starts(**{effect: jobs - {job}}) for job in jobs), remedy.change
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("cordoned", range(1, rounds(3, full=4)))
 def test_a_job_gives_up_no_pod_for_nothing(cordoned):
     """The job wants all 8 nodes, and may borrow their quota. Another job uses the first 3 nodes."""

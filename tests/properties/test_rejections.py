@@ -179,7 +179,7 @@ def check_counts(cluster, wanted, scanned, by):
     assert (counts.rejections, counts.gangs) == (len(scanned), len({each.gang for each in scanned}))
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=8, ci_one_in=3)
 @pytest.mark.parametrize("is_pruned", [False, True], ids=["whole", "pruned"])
 @pytest.mark.parametrize("make_cluster", [simulate, record])
 @settings(max_examples=rounds(2, full=30), phases=[Phase.generate])  # a smaller seed is no simpler

@@ -61,7 +61,6 @@ def test_the_shown_shortage_follows_from_the_manifests(seed):
                 assert shortages, "equal Pods that lack room can always be counted"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=60)))
 def test_why_answers_for_every_object(seed):
     objects = CrowdedPools(seed).objects

@@ -50,7 +50,7 @@ def proved_remedy_kinds(told):
     return {each.kind for each in told.would_help if each.proved}
 
 
-@pytest.mark.slow(ci_one_in=7)
+@pytest.mark.slow(one_in=30, ci_one_in=7)
 @pytest.mark.parametrize(
     "kind", sorted({OWN_KIND, *(each.declared.name for each in READERS)} - WITHOUT_TEMPLATES)
 )

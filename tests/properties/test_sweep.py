@@ -98,7 +98,7 @@ def command_lines(cluster: Cluster, saved: SavedInput, folder: Path) -> Iterator
             yield ["whatif", "-f", str(copy)]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "saved", list(saved_inputs()) if SIZE == "full" else SAMPLE, ids=lambda each: each.name
 )

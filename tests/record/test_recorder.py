@@ -116,7 +116,6 @@ def recording(sqlite_store: Store, tmp_path: Path) -> Iterator[Recording]:
         yield Recording(server, sqlite_store, tmp_path)
 
 
-@pytest.mark.slow
 def test_restarted_recorder_resumes_without_relist_or_duplicate_events(recording: Recording) -> None:
     with recording.running():
         pass
@@ -177,7 +176,6 @@ def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Record
     assert recorder.progress.figures().kinds["pods"].expired == 1
 
 
-@pytest.mark.slow
 def test_recorder_relists_after_cluster_is_restored_from_backup(recording: Recording) -> None:
     server = recording.server
     server.put(POD, pod("b"))
@@ -189,7 +187,6 @@ def test_recorder_relists_after_cluster_is_restored_from_backup(recording: Recor
         recording.until(lambda: any(gap.lost for gap in recording.gaps("restored")))
 
 
-@pytest.mark.slow
 def test_recorder_follows_an_api_kind_being_installed_and_removed(recording: Recording) -> None:
     recording.server.kinds.remove(POD_GROUP)
     with recording.running():
@@ -272,7 +269,6 @@ def test_recorder_retries_failed_store_write_without_loss_or_duplicates(
     assert recording.types()[5:] == ["PodAdded", "PodDeleted", "PodAdded"]
 
 
-@pytest.mark.slow
 def test_suspend_of_the_machine_is_recorded_as_a_paused_gap(recording: Recording) -> None:
     with recording.running():
         woke = recording.skip(3600)
@@ -281,7 +277,6 @@ def test_suspend_of_the_machine_is_recorded_as_a_paused_gap(recording: Recording
     assert recording.gaps("paused")[-1].since <= woke - 3599 * SECOND
 
 
-@pytest.mark.slow
 def test_unparsable_object_is_counted_and_recording_continues(recording: Recording) -> None:
     with recording.running() as recorder:
         recording.server.put(POD, pod("odd", cpu="1e3Ki"))
@@ -299,7 +294,6 @@ def test_why_warns_when_nothing_has_been_recorded_for_long(recording: Recording)
     assert said[0].startswith("nothing has been recorded since ")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("namespaces", "agreement"), [((), "differs"), (("default",), "notJudged")])
 def test_recorder_logs_advice_for_each_unschedulable_pod(
     recording: Recording, namespaces: tuple[str, ...], agreement: str
@@ -364,7 +358,6 @@ def test_why_reports_missing_claim_only_if_claims_could_be_listed(
     assert copy_state(cluster.state).listed == cluster.state.listed
 
 
-@pytest.mark.slow
 def test_kind_is_marked_listed_in_same_commit_as_its_first_resource_version(
     recording: Recording, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -385,7 +378,6 @@ def test_kind_is_marked_listed_in_same_commit_as_its_first_resource_version(
     assert [kind.name for kind in CLAIM_KINDS if not is_listed[kind.name]] == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("exists", [False, True], ids=["invented", "unreadable"])
 def test_why_cannot_tell_for_unparsable_node_but_ignores_nonexistent_node(
     recording: Recording, exists: bool

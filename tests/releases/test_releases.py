@@ -286,7 +286,7 @@ def assert_logs_intact(ganger, release):
         assert ganger("--cluster", name, "log", "verify").code == 0
 
 
-@pytest.mark.slow(ci_one_in=8)
+@pytest.mark.slow(one_in=20, ci_one_in=8)
 @each_release
 def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
     unpack(release)
@@ -415,7 +415,7 @@ def test_why_has_details_where_earlier_rules_decided_the_same(ganger, cluster):
     assert "notRepeated" not in told
 
 
-@pytest.mark.slow(ci_one_in=8)
+@pytest.mark.slow(one_in=20, ci_one_in=8)
 @each_release
 def test_every_cluster_of_an_old_store_can_be_exported_redacted(ganger, release):
     unpack(release)

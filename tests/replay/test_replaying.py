@@ -86,7 +86,6 @@ def test_replay_reproduces_attempt_committed_after_concurrent_writes(
     assert replay(Lines(lines_of(memory_cluster))).same
 
 
-@pytest.mark.slow
 def test_a_stored_log_and_its_archive_replay_alike(store: Store, tmp_path: Path) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "c", clock=clock)
@@ -103,7 +102,6 @@ def test_a_stored_log_and_its_archive_replay_alike(store: Store, tmp_path: Path)
     assert reached == [head.position]
 
 
-@pytest.mark.slow
 def test_an_empty_log_replays(store: Store) -> None:
     assert replay(StoredLog(Cluster.open(store, "c", clock=VirtualClock(0)).log)) == ReplayResult(
         same=True, events=0, attempts=0, head_hash=GENESIS.hex()

@@ -2,7 +2,6 @@
 
 from itertools import product
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -32,7 +31,6 @@ def _contains(period, at):
     return period.begin <= at < (period.end or END)
 
 
-@pytest.mark.slow
 @settings(max_examples=150)
 @given(
     st.lists(st.tuples(st.integers(0, END), st.sampled_from(NODES), st.integers(0, 3), st.integers(0, 4))),

@@ -132,7 +132,6 @@ def test_job_rows_from_kueue_record_match_measured_waits_and_gpu_time():
     assert allocatable(capacity) == 64
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(15, full=100))
 @given(st.data())
 def test_saving_and_restoring_tracker_at_any_event_gives_the_same_rows(data):

@@ -69,7 +69,6 @@ def _pod(name, by, phase="Running", **status):
     return owned(thing("Pod", name, spec=spec, status=status), by)
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(15, full=100), deadline=None)
 @given(st.lists(st.tuples(st.sampled_from(sorted(WAYS)), st.integers(0, 4)), min_size=1, max_size=10))
 def test_gpu_hours_match_an_independent_tally_and_never_exceed_allocatable(tmp_path_factory, turns):

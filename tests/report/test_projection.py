@@ -144,7 +144,6 @@ def test_cached_projection_equals_full_fold_after_appends_and_prunes(new_log, ba
         assert build_report(part, since=since, by="job") == build_report(whole, since=since, by="job")
 
 
-@pytest.mark.slow
 def test_cached_projection_folds_only_new_events_and_skips_old_jobs(sqlite_store, batches, folded_positions):
     log = filled_log(sqlite_store, batches[:-1])
     build_projection(open_cluster(log))
@@ -155,7 +154,7 @@ def test_cached_projection_folds_only_new_events_and_skips_old_jobs(sqlite_store
     assert folded_positions == list(range(1, log.head().position + 1))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_corrupted_report_cache_is_rejected_and_rebuilt(store, batches):
     cluster = open_cluster(filled_log(store, batches[: len(batches) // 2]))
     expected = build_projection(cluster)
@@ -174,7 +173,6 @@ def test_corrupted_report_cache_is_rejected_and_rebuilt(store, batches):
         assert load_cache(cluster.log).position == cluster.position
 
 
-@pytest.mark.slow
 def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
     log = filled_log(sqlite_store, batches)
     report_cache_of(log).save(CachedReport(*log.head()[:2], b"?", []), {})
@@ -183,7 +181,6 @@ def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
     assert load_cache(log).body != b"?"
 
 
-@pytest.mark.slow
 def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
     build_projection(open_cluster(filled_log(sqlite_store, batches)))
     other = EventLog(sqlite_store, "other")
@@ -196,7 +193,6 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
     assert_equals_full_fold(open_cluster(other))
 
 
-@pytest.mark.slow
 def test_read_only_process_folds_each_event_once(sqlite_path, sqlite_store, batches, folded_positions):
     log = filled_log(sqlite_store, batches[:-9])
     with closing(open_store(str(sqlite_path), create=False, read_only=True)) as store:
@@ -210,7 +206,7 @@ def test_read_only_process_folds_each_event_once(sqlite_path, sqlite_store, batc
         assert build_timeline(reader) == timeline
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_a_prune_folds_nothing_and_leaves_nothing_to_fold(store, batches, folded_positions):
     log = filled_log(store, batches)
     caches.build_caches(store, "default")
@@ -222,7 +218,6 @@ def test_a_prune_folds_nothing_and_leaves_nothing_to_fold(store, batches, folded
     assert_reports_as_unpruned(open_cluster(log), batches)
 
 
-@pytest.mark.slow
 def test_a_restarted_prune_folds_each_event_up_to_the_cut_once(sqlite_store, batches, folded_positions):
     log = filled_log(sqlite_store, batches)
     assert prune(open_cluster(log), 200, stop=lambda: len(folded_positions) >= 150).removed == 0
@@ -232,7 +227,7 @@ def test_a_restarted_prune_folds_each_event_up_to_the_cut_once(sqlite_store, bat
     assert_reports_as_unpruned(open_cluster(log), batches)
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize(
     "damage",
     [
@@ -250,7 +245,6 @@ def test_a_prune_replaces_what_it_cannot_use(sqlite_store, batches, damage):
     assert_reports_as_unpruned(open_cluster(log), batches)
 
 
-@pytest.mark.slow
 def test_a_prune_keeps_what_its_fold_could_not_save(sqlite_store, batches):
     cluster = open_cluster(filled_log(sqlite_store, batches))
     with patch.object(ReportCache, "save", side_effect=StoreError("it is locked")):
@@ -259,7 +253,6 @@ def test_a_prune_keeps_what_its_fold_could_not_save(sqlite_store, batches):
     assert_reports_as_unpruned(cluster, batches)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("function", "error"),
     [
@@ -276,7 +269,6 @@ def test_a_failing_cache_prevents_no_prune(sqlite_store, batches, caplog, functi
     assert_equals_full_fold(cluster)
 
 
-@pytest.mark.slow
 def test_mending_other_caches_keeps_the_past_of_pruned_jobs(sqlite_store, batches, monkeypatch):
     monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 140)
     log = filled_log(sqlite_store, batches)
@@ -288,7 +280,6 @@ def test_mending_other_caches_keeps_the_past_of_pruned_jobs(sqlite_store, batche
     assert_reports_as_unpruned(open_cluster(log), batches)
 
 
-@pytest.mark.slow
 def test_building_caches_replaces_what_is_damaged_or_missing(
     sqlite_store, batches, monkeypatch, folded_positions
 ):
@@ -315,7 +306,6 @@ def test_building_caches_replaces_what_is_damaged_or_missing(
         assert build_and_read_caches() == whole, damage
 
 
-@pytest.mark.slow
 def test_a_writer_fills_the_caches_as_the_log_grows(store, batches, monkeypatch):
     monkeypatch.setattr(caches, "LOOK_EVERY_S", 0.01)
     monkeypatch.setattr(caches, "MAX_LAG_EVENTS", 1)
@@ -330,7 +320,6 @@ def test_a_writer_fills_the_caches_as_the_log_grows(store, batches, monkeypatch)
     assert_equals_full_fold(open_cluster(log))
 
 
-@pytest.mark.slow
 def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
     def two_longest_waits(jobs):
         return sorted(sum(job.lifecycle.wait_durations(0)) for job in jobs if job.ended)[-2:]
@@ -354,7 +343,7 @@ def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
         assert two_longest_waits(picked) == two_longest_waits(jobs)
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=4, ci_one_in=3)
 @pytest.mark.parametrize(("days", "cut"), [(5, 100), (90, 100), (900, 100), (200, 290)])
 def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, monkeypatch, days, cut):
     gap = days * DAY // len(batches)
@@ -379,7 +368,6 @@ def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, mo
         ]
 
 
-@pytest.mark.slow
 def test_the_first_point_of_a_chart_is_cached_although_its_time_is_not_round(
     sqlite_store, batches, monkeypatch
 ):
@@ -421,7 +409,7 @@ def test_killed_cache_build_resumes_from_its_checkpoint(location, store, batches
     assert_equals_full_fold(open_cluster(log))
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=4, ci_one_in=3)
 @pytest.mark.parametrize(
     "other", [build_projection, lambda cluster: prune(cluster, 300)], ids=["report", "prune"]
 )
@@ -439,7 +427,6 @@ def test_concurrent_report_or_prune_leaves_projection_and_cache_correct(store, b
     assert load_cache(log).position == log.head().position
 
 
-@pytest.mark.slow
 def test_read_only_role_gets_full_projection_without_updating_cache(postgres_url, postgres_store, batches):
     log = filled_log(postgres_store, batches[:40])
     build_projection(open_cluster(log))
@@ -452,7 +439,6 @@ def test_read_only_role_gets_full_projection_without_updating_cache(postgres_url
     assert load_cache(log) == before
 
 
-@pytest.mark.slow
 def test_imported_record_ends_at_last_event_and_notes_pruning_and_gaps(sqlite_store, batches):
     log = filled_log(sqlite_store, batches)
     cluster = open_cluster(log, now=log.head().at + 9_999 * SECOND)
@@ -472,7 +458,6 @@ def test_imported_record_ends_at_last_event_and_notes_pruning_and_gaps(sqlite_st
     assert build_projection(cluster, found.begin, found.begin + SECOND).notes == ()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("silent_s", "lasts_s", "notes"), [(29, 34, 0), (30, 5, 1)])
 def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
     sqlite_store, batches, silent_s, lasts_s, notes
@@ -483,7 +468,6 @@ def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
     assert (found.end, len(found.notes)) == (last + lasts_s * SECOND, notes)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("early_us", "notes"), [(200, 0), (SECOND, 1)])
 def test_recording_gap_that_begins_at_report_end_adds_no_note(sqlite_store, batches, early_us, notes):
     end = batches[-1].at + 5 * SECOND
@@ -495,7 +479,6 @@ def test_recording_gap_that_begins_at_report_end_adds_no_note(sqlite_store, batc
     assert (found.end, len(found.notes)) == (end, notes)
 
 
-@pytest.mark.slow
 def test_a_timeline_names_the_gaps_of_its_record(sqlite_store, batches):
     cluster = open_cluster(filled_log(sqlite_store, batches), now=batches[-1].at)
     *gaps, effect = build_timeline(cluster).notes

@@ -129,7 +129,6 @@ def _sums(group):
     return group.jobs, group.not_started, group.preemptions, group.gpu_hours, *astuple(group.wait_hours)
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(60, full=100))
 @given(_projections(), st.sampled_from(GROUPINGS), st.integers(0, 22))
 def test_groups_and_adjacent_windows_sum_to_the_report_total(projection, by, cut):
@@ -143,7 +142,6 @@ def test_groups_and_adjacent_windows_sum_to_the_report_total(projection, by, cut
     assert reports[0].total.jobs == len(projection.jobs)
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(60, full=100))
 @given(_projections(), st.sampled_from(["a", "ab"]))
 def test_gpu_hours_equal_a_naive_hour_by_hour_count(projection, shown):

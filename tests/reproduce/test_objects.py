@@ -57,7 +57,6 @@ def test_the_objects_at_the_end_of_a_log_give_its_causes(path, tmp_path):
     assert assert_round_trip(path, tmp_path, "yaml")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [

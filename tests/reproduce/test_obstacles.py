@@ -13,8 +13,6 @@ from support.objects.build import GPU, group, node, pod
 from support.paths import DATA
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.slow
-
 TAINT = {"key": "repair", "effect": "NoSchedule"}
 TUNE = ("job/tune", "-n", "asr")
 
@@ -83,6 +81,7 @@ def starts_on_empty_nodes(objects, *, opened, repaired):
     return MemoryCluster(*changed).settle().state.pods["default/g-0"].node is not None
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("seed", range(rounds(3, full=60)))
 def test_obstacles_stay_and_the_scheduler_finds_no_new_one(ganger, seed):
     source = random_incident(Random(seed))
@@ -158,6 +157,7 @@ def test_the_node_that_changed_stays_with_its_new_label(ganger, flags):
     assert [each["metadata"]["labels"][key] == selected for each in of_kind(objects, "Node")] == [True, False]
 
 
+@pytest.mark.slow
 def test_a_fragmented_real_cluster_stays_fragmented_and_rejects_the_job_again(ganger):
     objects = reproduced(ganger, *TUNE, "-f", str(DATA / "reproduce/fragments.json.gz"))
     assert f"only 7 {GPU} free" in why(ganger, *TUNE, "-f", "small.json")
@@ -166,12 +166,14 @@ def test_a_fragmented_real_cluster_stays_fragmented_and_rejects_the_job_again(ga
     assert len(pods) == len(of_kind(objects, "Pod"))
 
 
+@pytest.mark.slow
 def test_a_job_that_waits_for_quota_keeps_nodes_for_its_pods(ganger):
     reproduced(ganger, *TUNE, "-f", str(DATA / "reproduce/room.json.gz"))
     answer = why(ganger, *TUNE, "-f", "small.json")
     assert f"After that it needs 2 nodes with 8 {GPU} free (pool=h200), 1 has that" in answer
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("named", [{}, {"priorityClassName": "not-saved"}])
 def test_a_dump_gets_what_apply_needs(ganger, named):
     holder = pod("holder", node="n", priority=5, **named)

@@ -145,7 +145,6 @@ def busy_cluster():
     return as_list([*nodes, *running, *gang("train", None, None, None)])
 
 
-@pytest.mark.slow
 def test_only_the_fields_that_matter_stay(ganger):
     small = reduced(busy_cluster()).dump
     assert names_of(small, "Node") == ["n0", "n1", "n2"]
@@ -155,14 +154,12 @@ def test_only_the_fields_that_matter_stay(ganger):
     assert phases == ["Running"] * 2
 
 
-@pytest.mark.slow
 def test_deadline_gives_the_smallest_so_far(ganger):
     result = reduced(busy_cluster(), deadline=0)
     assert (result.stopped_by, result.trials) == ("deadline", 0)
     assert printed_answer(ganger, result.dump) == printed_answer(ganger, busy_cluster())
 
 
-@pytest.mark.slow
 def test_interrupt_gives_the_smallest_so_far(ganger):
     def interrupt(trials, objects):
         if objects < 50:

@@ -110,7 +110,6 @@ OBJECTS = st.builds(batch_job, LIMITS, st.sampled_from([None, 10, 50]), suspend=
 )
 
 
-@pytest.mark.slow
 @given(st.lists(st.tuples(OBJECTS, st.sampled_from(["MODIFIED", "MODIFIED", "DELETED"])), max_size=6))
 def test_incrementally_updated_deadline_equals_that_of_reloaded_state(changes):
     world = SchedulerWorld()

@@ -20,8 +20,6 @@ from support.real_cluster.cluster import node_of, shared_cluster
 from support.running.replicas import World
 from support.stores.leasing import current_lease
 
-pytestmark = pytest.mark.slow
-
 
 def readiness_of(client):
     """The status of `/readyz`, the leader's metric, and the reasons whose metric is 1."""
@@ -58,6 +56,7 @@ def world(tmp_path, monkeypatch):
         yield World(server, tmp_path)
 
 
+@pytest.mark.slow
 def test_leader_fault_fails_readyz_and_its_start_and_end_are_logged_once(
     world, sqlite_path, monkeypatch, caplog
 ):
@@ -85,6 +84,7 @@ def test_leader_fault_fails_readyz_and_its_start_and_end_are_logged_once(
             assert caplog.text.count(f"cannot bind ({reason})") == caplog.text.count("can bind again") == 1
 
 
+@pytest.mark.slow
 def test_hung_scheduling_loop_fails_readyz_and_clears_leader_metric(world, sqlite_path, monkeypatch):
     with world.running(sqlite_path) as leader, metrics_client(leader) as port:
         wait_for_readiness(port, 200, True)
@@ -93,6 +93,7 @@ def test_hung_scheduling_loop_fails_readyz_and_clears_leader_metric(world, sqlit
             wait_for_readiness(port, 503, False, "hung")
 
 
+@pytest.mark.slow
 def test_a_standby_is_ready_only_if_it_could_take_over(world, sqlite_path, monkeypatch):
     with world.running(sqlite_path) as leader:
         wait_for_readiness(metrics_client(leader), 200, True)
@@ -113,6 +114,7 @@ def test_a_standby_is_ready_only_if_it_could_take_over(world, sqlite_path, monke
                     wait_for_readiness(port, 503, False, reason)
 
 
+@pytest.mark.slow
 def test_standby_takes_over_the_lease_only_once_it_is_able_to_bind(
     world, sqlite_store, sqlite_path, monkeypatch
 ):
@@ -172,6 +174,7 @@ def refusing(cluster, resource):
     lift_policy(cluster.client, name)
 
 
+@pytest.mark.slow
 @needs_assets
 def test_readyz_fails_while_admission_policy_denies_lease_or_bindings(tmp_path):
     store = str(tmp_path / "ganger.db")

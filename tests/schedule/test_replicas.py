@@ -25,8 +25,6 @@ from support.running.replicas import World
 from support.stores.leasing import current_lease
 from support.stores.waiting import wait_for
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(tmp_path, monkeypatch):
@@ -36,6 +34,7 @@ def world(tmp_path, monkeypatch):
         yield World(server, tmp_path)
 
 
+@pytest.mark.slow
 def test_scheduler_continues_a_recorders_log_and_binds_only_its_own_pods(world, sqlite_path):
     world.add_gang("a")
     world.add_gang("other", "default-scheduler")
@@ -60,6 +59,7 @@ def test_scheduler_warns_that_it_drops_the_gpu_resources_of_the_recorder(world, 
     assert "nvidia.com/h100 no longer counts as a GPU, unless the scheduler's policy" in caplog.text
 
 
+@pytest.mark.slow
 def test_recorder_is_rejected_while_scheduler_runs_then_unassumes_its_pods(world, sqlite_path):
     world.server.takes_bindings = False
     world.add_gang("a")
@@ -75,6 +75,7 @@ def test_recorder_is_rejected_while_scheduler_runs_then_unassumes_its_pods(world
         assert [each.node for each in recorder.cluster.state.pods.values()] == [None, None]
 
 
+@pytest.mark.slow
 def test_standby_takes_over_and_binds_pods_that_old_leader_assumed(world, postgres_url):
     world.server.takes_bindings = False
     world.add_gang("a")
@@ -90,6 +91,7 @@ def test_standby_takes_over_and_binds_pods_that_old_leader_assumed(world, postgr
             assert second.types().count("PodAssumed") == 2
 
 
+@pytest.mark.slow
 def test_leader_that_lost_its_lease_stands_by_and_can_lead_again(world, postgres_url):
     world.add_gang("a")
     with world.running(postgres_url) as first:
@@ -111,6 +113,7 @@ def test_leader_that_lost_its_lease_stands_by_and_can_lead_again(world, postgres
     assert sorted(world.server.bindings) == ["a0", "a1", "b0", "b1", "c0", "c1"]
 
 
+@pytest.mark.slow
 def test_replica_waits_out_lease_of_unknown_old_leader_and_then_binds(world, sqlite_path):
     world.add_gang("a")
     versions = count(1)
@@ -152,6 +155,7 @@ def test_paused_leader_stops_trusting_its_lease_before_another_takes_it(sqlite_s
         lead.raise_if_lost()
 
 
+@pytest.mark.slow
 def test_no_pod_is_bound_while_the_store_is_unavailable(world, sqlite_path, monkeypatch):
     world.add_gang("a")
     with world.running(sqlite_path) as replica:
@@ -170,6 +174,7 @@ def test_no_pod_is_bound_while_the_store_is_unavailable(world, sqlite_path, monk
         replica.until_bound("b0", "b1")
 
 
+@pytest.mark.slow
 def test_second_scheduler_with_same_name_but_another_store_exits(world, sqlite_path, tmp_path):
     world.server.takes_bindings = False
     world.add_gang("a")
@@ -212,6 +217,7 @@ GPU = SchedulerConfigured(gpu=GpuPolicy())
 OLDEST = SchedulerConfigured(gpu=GpuPolicy(order="oldest"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("configs", "changes"),
     [([GPU, None, GPU], 1), ([SchedulerConfigured(), GPU], 1), ([GPU, OLDEST], 2)],
@@ -232,6 +238,7 @@ def test_a_configuration_is_logged_before_the_next_decision_if_it_differs(
     assert replica.cluster.state.config == configs[-1].for_scheduler("ganger")
 
 
+@pytest.mark.slow
 def test_standby_with_different_config_does_not_overwrite_it_on_takeover(
     world, sqlite_store, sqlite_path, caplog
 ):

@@ -34,6 +34,5 @@ def test_each_scenario_file_runs_without_failed_expectations(store: Store, path:
     assert report.faults == []
 
 
-@pytest.mark.slow
 def test_every_scenario_is_found() -> None:
     assert [scenario.path for scenario in find_scenarios(FOLDERS)] == FILES

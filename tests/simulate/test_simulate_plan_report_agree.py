@@ -4,7 +4,6 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
-import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -61,7 +60,6 @@ def planned(load, config):
     return jobs, run.gpu_use
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(8, full=100))
 @given(JOBS, st.integers(1, 3), st.sampled_from(["gpu", "kube-scheduler"]))
 @example([(0, 300, 1, 8, 0), (100, 20, 1, 8, 10)], 1, "gpu")

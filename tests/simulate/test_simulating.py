@@ -131,7 +131,6 @@ def test_simulate_rejects_a_non_empty_cluster_without_writing(sqlite_store: Stor
     assert cluster.log.head().position == 1
 
 
-@pytest.mark.slow
 def test_the_same_trace_gives_the_same_figures_and_the_same_decisions(run: Callable) -> None:
     jobs = [job(f"j{number}", number * 7, 30 + number, 1 + number % 3, 2) for number in range(12)]
     (one, first), (other, second) = run(trace(*jobs), "one"), run(trace(*jobs), "two")

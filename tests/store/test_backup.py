@@ -63,7 +63,7 @@ def restored(store: Store, backup: bytes) -> list[BackedUpCluster]:
     return restore_backup(store, io.BytesIO(backup))
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=4, ci_one_in=3)
 def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
     store: Store, other: Store
 ) -> None:
@@ -218,7 +218,7 @@ with open(sys.argv[2], "rb") as file:
 """
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_a_restore_that_is_killed_leaves_an_empty_store(location: str, store: Store, tmp_path: Path) -> None:
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
         EventLog(source, "a").append(drafts(3000), at=1)

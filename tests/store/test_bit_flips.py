@@ -49,7 +49,7 @@ def archive(cluster: Cluster, request: pytest.FixtureRequest) -> bytes:
     return out.getvalue()
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_bit_flip_in_any_archive_byte_is_detected_at_its_line(archive: bytes) -> None:
     label = re.search(rb'"stream":"([^"]*)"', archive)
     assert label is not None

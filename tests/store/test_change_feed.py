@@ -57,7 +57,6 @@ def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None
             assert second.wait(2, 0)
 
 
-@pytest.mark.slow
 def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: EventLog) -> None:
     code = (
         "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"
@@ -122,7 +121,7 @@ def test_closing_the_store_stops_notifications_and_the_feed_thread(store: Store)
     assert threading.active_count() == before
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("lost", "deaf"),
     [

@@ -58,7 +58,6 @@ def end_connections(admin: psycopg.Connection) -> None:
 # Paused processes
 
 
-@pytest.mark.slow
 def test_writer_stalled_in_transaction_is_overtaken_and_then_retries(
     open_with: Callable[..., Store],
 ) -> None:
@@ -140,7 +139,7 @@ def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store,
     assert EventLog(postgres_store, "default").head().position == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=5)
 @pytest.mark.usefixtures("quick_checks")
 @pytest.mark.parametrize(
     ("name", "place"),
@@ -214,7 +213,7 @@ def test_a_slow_reader_keeps_no_transaction_open(postgres_store: Store, admin: p
 # Lost connections
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("events", [1, MANY])
 def test_append_is_stored_exactly_once_wherever_the_connection_is_cut(
     postgres_url: str, open_with: Callable[..., Store], events: int

@@ -84,7 +84,7 @@ def test_event_about_a_pruned_object_appears_in_its_history(log: EventLog) -> No
     assert [each.position for each in log.history("Pod/default/a")] == [3]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> None:
     def commit(_connection: object) -> None:
         nonlocal left
@@ -185,7 +185,6 @@ def test_damaged_event_retained_by_prune_fails_verify_and_backup(
         write_backup(store, io.BytesIO())
 
 
-@pytest.mark.slow
 def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_path: Path) -> None:
     log = EventLog(store, "default")
     log.append(drafts(5), at=1, idempotency_key="key")
@@ -203,7 +202,6 @@ def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_pa
         assert verify_log(EventLog(new, "default"), deep=True) == head
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("swept", [True, False])
 def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: bool) -> None:
     log = EventLog(store, "default")

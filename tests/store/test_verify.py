@@ -201,7 +201,6 @@ def test_memory_of_deep_verify_does_not_grow_with_the_log(new_log: NewLog) -> No
     assert 1.2 * peak_bytes(3_000) > peak_bytes(9_000)
 
 
-@pytest.mark.slow
 def test_verify_reports_progress_after_10000_events(log: EventLog) -> None:
     log.append(drafts(10_001), at=1)
     told: list[int] = []
@@ -247,7 +246,7 @@ def damage(log: EventLog, tamper: Tamper) -> None:
         tamper(connection, stream_id)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("wrong_time", [0, 99])
 def test_a_damaged_time_moves_no_intact_event_across_a_cut(log: EventLog, wrong_time: int) -> None:
     positions = range(1, 8)

@@ -47,8 +47,6 @@ from support.objects import planted_faults as faults
 from support.paths import REPO, TESTS
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.slow
-
 NODES = [node(f"n{number}", cpu="2") for number in range(6)]
 UNSHRUNK = settings(SETTINGS, phases=[Phase.generate])
 
@@ -121,6 +119,7 @@ def run_machine(store, *, score=None, number=0, processes=None, machine=ClusterM
 # The four faults
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("score", [faults.RandomScore, faults.UnseededScore])
 @pytest.mark.parametrize("number", range(rounds(1, full=10)))
 def test_state_machine_detects_a_random_score_plugin(sqlite_store, score, number):
@@ -131,6 +130,7 @@ def test_state_machine_detects_a_random_score_plugin(sqlite_store, score, number
     assert f"--plugin support.objects.planted_faults:{score.name}" in failure.command
 
 
+@pytest.mark.slow
 def test_state_machine_detects_score_that_is_random_only_in_later_runs(sqlite_store, monkeypatch):
     runs = count(1)
 
@@ -148,6 +148,7 @@ def test_state_machine_detects_score_that_is_random_only_in_later_runs(sqlite_st
     assert failure.difference.unequal.field.endswith("node")
 
 
+@pytest.mark.slow
 def test_state_machine_passes_with_deterministic_score_and_leaves_it_enabled(sqlite_store, processes):
     class Kept(ClusterMachine):
         @invariant()
@@ -161,6 +162,7 @@ def test_state_machine_passes_with_deterministic_score_and_leaves_it_enabled(sql
     run_state_machine_as_test(lambda: Kept(sqlite_store, processes=processes), settings=small)
 
 
+@pytest.mark.slow
 def test_clock_read_in_reducer_is_detected_at_its_event_even_for_deleted_pod(monkeypatch, everywhere):
     cluster = MemoryCluster(*NODES, pod("a"))
     cluster.delete("Pod", "default/a")
@@ -185,12 +187,14 @@ def test_state_machine_detects_reducer_that_reads_the_clock(sqlite_store, monkey
     assert "apiVersion" not in printed
 
 
+@pytest.mark.slow
 def test_process_comparison_detects_reducer_that_reads_the_current_day(everywhere):
     everywhere("clock_in_the_reducer(operator.setitem, lambda: int(time.time() // 86400))")
     with Processes(("0", "0")) as both:
         assert place_of(failure_of(both.assert_agree, scheduled_log())) == (7, "pods['default/a'].created_us")
 
 
+@pytest.mark.slow
 def test_process_comparison_detects_node_choice_by_hash_order(processes):
     log = scheduled_log(faults.FirstOfSet)
     assert_deterministic(log)  # one process has one order
@@ -200,11 +204,13 @@ def test_process_comparison_detects_node_choice_by_hash_order(processes):
     assert "is different when repeated" in output_of(failure)
 
 
+@pytest.mark.slow
 def test_state_machine_detects_node_choice_by_hash_order(sqlite_store, processes):
     failure = failure_of(run_machine, sqlite_store, score=faults.FirstOfSet, processes=processes)
     assert failure.difference.unequal.field == "node"
 
 
+@pytest.mark.slow
 def test_process_comparison_locates_first_event_that_depends_on_hash_order(everywhere):
     everywhere("hash_order_in_the_reducer(operator.setitem)")
     with Processes(("1", "2")) as both:
@@ -219,6 +225,7 @@ def test_process_comparison_locates_first_event_that_depends_on_hash_order(every
         )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("shared", "place"),
     [
@@ -259,6 +266,7 @@ def field_found_by_machine(store, number=0):
     return raised.value.difference.unequal.field
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(rounds(1, full=10)))
 def test_state_machine_detects_a_clock_in_the_absence_of_a_node(sqlite_store, monkeypatch, number):
     faults.clock_in_node_absence(monkeypatch.setattr)
@@ -325,6 +333,7 @@ def moved_to_another_node(lines):
     return [*lines[:10], lines[10].replace(b'n0"', b'n5"')]
 
 
+@pytest.mark.slow
 def test_ganger_replay_shows_a_decision_that_differs():
     failure = failure_of(
         assert_replays, Lines(moved_to_another_node([e.line for e in scheduled_log().stored]))
@@ -350,6 +359,7 @@ def test_determinism_check_accepts_pruned_log_and_saves_its_start_on_failure(
     assert replay(ArchivedLog(failure.log)).begins_after == len(NODES)
 
 
+@pytest.mark.slow
 def test_policy_check_reports_eviction_of_a_victim_with_equal_priority():
     cluster = MemoryCluster(priority_class("high", 5), node("n", cpu="1"), pod("low", cpu="1", node="n"))
     cluster.configure(configuration(ganger={"policy": "gpu"}))
@@ -422,6 +432,7 @@ def test_steps_end_at_the_failure_although_own_rules_go_on(sqlite_store):
     assert "too-late" not in note
 
 
+@pytest.mark.slow
 def test_state_machine_reports_schedulable_pod_that_misses_its_retry(tmp_path, monkeypatch):
     with closing(open_store(tmp_path / "machine.db", create=True)) as store:
         machine = ClusterMachine(store)

@@ -173,7 +173,6 @@ def test_extender_resource_is_not_blamed_when_gpus_are_lacking(submit):
     assert MEMORY not in str((found.findings, found.would_help))
 
 
-@pytest.mark.slow
 def test_remedy_raises_karpenter_node_pool_limit_to_the_needed_gpus(submit):
     (found,) = submit(with_karpenter(pool(limits={GPU: 16}, types=["large"])), job(6, 8))
     assert found.would_help[0].change == f"raise spec.limits of NodePool a to at least 32 {GPU}"
@@ -202,7 +201,7 @@ def stateful_set():
     return made
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize(("policy", "code"), POLICIES)
 def test_quota_and_limit_range_apply_to_ephemeral_templated_and_plain_pvcs(submit, policy, code):
     ephemeral = [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": claim_of("5Gi")}}}]
@@ -229,7 +228,6 @@ def test_stateful_set_reuses_existing_pvcs_without_needing_more_quota(submit):
     assert verdict(submit(objects, stateful_set())) == (True, None)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "starts"), [("data-a-0-1", False), ("data-a-0", False), ("data-a-1", True)])
 def test_leader_worker_set_uses_the_existing_claims_of_its_pods(submit, name, starts):
     spec = stateful_set()["spec"]
@@ -253,7 +251,6 @@ def test_name_of_stateful_set_must_leave_room_for_a_hash(submit, length, starts)
     assert found.starts is starts
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_owned", [True, False])
 def test_deleted_stateful_set_takes_only_its_own_claims_along(tmp_path, is_owned):
     manifest = stateful_set()
@@ -272,7 +269,6 @@ def test_deleted_stateful_set_takes_only_its_own_claims_along(tmp_path, is_owned
     assert kept == ([] if is_owned else ["default/data-a-0"])
 
 
-@pytest.mark.slow
 def test_name_of_job_set_must_leave_room_for_the_names_of_its_pods(submit):
     template = {"spec": job(2, 1)["spec"] | {"completions": 2}}
     spec = {"replicatedJobs": [{"name": "node", "template": template}]}

@@ -50,7 +50,6 @@ def test_why_applies_rack_constraint_to_future_pods_of_suspended_job():
     assert any(need in clause for each in told.findings for clause in each.clauses)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("minimum", "starts"), [(2, True), (3, False)])
 @pytest.mark.parametrize("api", ["scheduling.x-k8s.io/v1alpha1", VOLCANO])
 def test_min_member_of_volcano_or_coscheduling_pod_group_decides_start(submit, api, minimum, starts):
@@ -346,7 +345,6 @@ def test_a_field_called_metadata_can_have_any_type(submit):
     assert "spec.headGroupSpec.metadata was not checked" in submit(cluster_of(), manifest)[0].not_judged
 
 
-@pytest.mark.slow
 def test_suspended_job_with_queue_label_only_on_pods_stays_suspended(submit):
     manifest = job_with_labels("Job", {QUEUE: "main"})
     manifest["spec"]["suspend"] = True
@@ -377,7 +375,6 @@ def test_unlabeled_job_gets_workload_priority_class_named_default(submit, manife
     assert ["Kueue 0.20" in "".join(each.assumed) for each in found] == [False, name == "default"]
 
 
-@pytest.mark.slow
 def test_the_pods_of_a_cron_job_count_once(submit):
     manifest = thing(
         "batch/v1", "CronJob", "c", {"schedule": "* * * * *", "jobTemplate": {"spec": job(1, 9)["spec"]}}
@@ -388,7 +385,6 @@ def test_the_pods_of_a_cron_job_count_once(submit):
     )
 
 
-@pytest.mark.slow
 def test_the_pods_of_a_changed_deployment_count_once(submit):
     old = deployment(2, 1, uid="d")
     replica_set = owned(thing("apps/v1", "ReplicaSet", "a-1", old["spec"], uid="r"), old)
@@ -399,7 +395,6 @@ def test_the_pods_of_a_changed_deployment_count_once(submit):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("flavors", "starts"), [(["any"], False), (["any", "other"], None)])
 def test_start_is_unknown_if_deployment_pods_could_split_over_flavors(submit, flavors, starts):
     flavor, queue, local = kueue(4)
@@ -409,7 +404,6 @@ def test_start_is_unknown_if_deployment_pods_could_split_over_flavors(submit, fl
     assert submit(cluster_of(*objects), deployment(2, 4, labels={QUEUE: "main"}))[0].starts is starts
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Job", "Pod"])
 def test_the_jobs_of_one_change_use_up_a_resource_quota_in_turn(submit, kind):
     quota = thing("v1", "ResourceQuota", "gpus", {"hard": {f"requests.{GPU}": "4"}})

@@ -77,7 +77,6 @@ def test_ray_autoscaling_is_allowed_without_a_queue_or_in_an_elastic_job(submit,
     assert submit(cluster, job)[0].starts
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("jobs", [18, 19])
 def test_job_set_in_kueue_starts_only_with_at_most_18_pod_sets(submit, jobs):
     (found,) = submit(cluster_of(*kueue(8)), job_set(IN_QUEUE, jobs))

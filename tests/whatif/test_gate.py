@@ -181,7 +181,6 @@ def test_master_and_workers_share_the_minimum_of_an_elastic_job():
     assert whatif_submit(CLUSTER, [job]).starts
 
 
-@pytest.mark.slow
 def test_workers_that_avoid_the_group_of_their_ray_head_need_another_node():
     apart = near("podAntiAffinity", labelSelector={"matchLabels": {"ray.io/group": "headgroup"}})
     assert (

@@ -60,13 +60,11 @@ def test_only_a_custom_resource_with_the_missing_name_raises_a_doubt(tmp_path, m
     assert verdicts(tmp_path, manifest, *related, *unrelated) == [None, None, False, False]
 
 
-@pytest.mark.slow
 def test_compute_domain_creates_only_the_template_that_it_names(tmp_path):
     domains = domain("weave-link"), domain("weave-lnk"), domain("weave-link", "other")
     assert verdicts(tmp_path, job(2, 1, **TEMPLATE), *domains) == [None, False, False]
 
 
-@pytest.mark.slow
 def test_job_with_a_further_cause_would_still_not_start(tmp_path):
     manifest = job(2, 1, serviceAccountName="weave", priorityClassName="gone")
     assert verdicts(tmp_path, manifest, custom("weave")) == [False]

@@ -71,7 +71,6 @@ def test_deleting_an_unknown_job_exits_2_and_suggests_similar_names(whatif):
     assert err.endswith("similar: job/old\n")
 
 
-@pytest.mark.slow
 def test_a_job_that_gets_only_some_of_its_pods_starts_in_part(whatif):
     spec = spec_of({"cpu": "1"})
     old, new = job(spec, 1, name="old"), job(spec, 2)

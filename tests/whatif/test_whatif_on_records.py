@@ -245,7 +245,6 @@ def test_a_pod_without_a_node_on_both_sides_is_no_difference(sqlite_store: Store
     assert "differs" not in night.text(_add_node)
 
 
-@pytest.mark.slow
 def test_simulated_priority_remedy_shortens_wait_and_pod_ends_in_both_forks(sqlite_store: Store) -> None:
     first, train = pod("first", cpu="8", node="n1"), pod("train", cpu="8")
     night = Record(sqlite_store, first, refused(train))

@@ -105,7 +105,6 @@ SERVICE = thing(
 )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("others", "size", "outlook", "place", "words"),
     [

@@ -4,8 +4,6 @@ import ast
 import re
 from pathlib import Path
 
-import pytest
-
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Stage
 from ganger.why.checks.registry import checks_of
@@ -26,7 +24,6 @@ def bare_codes(path: Path) -> set[str]:
     return found
 
 
-@pytest.mark.slow
 def test_finding_code_literals_occur_only_in_checks_and_lack_a_constant():
     wrong = {}
     for folder in ("api", "domain", "ganger", "store"):

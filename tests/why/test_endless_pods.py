@@ -142,7 +142,6 @@ def two_gangs(sqlite_store):
     return cluster
 
 
-@pytest.mark.slow
 def test_answer_list_rejection_and_story_name_the_first_gang(two_gangs):
     [listed] = unstarted_jobs(two_gangs, two_gangs.state, two_gangs.state.at, None)
     [rejection] = find_rejections(two_gangs, RejectionFilter(), examiner=WaitExaminer(two_gangs)).items
@@ -154,7 +153,6 @@ def test_answer_list_rejection_and_story_name_the_first_gang(two_gangs):
     assert f"PodGroup default/first{ONE}" in wait.findings[0].clauses
 
 
-@pytest.mark.slow
 def test_blame_calls_the_creation_of_pods_a_creation(two_gangs):
     [change] = why_job(two_gangs, SECOND, budget=SearchBudget(50)).changes
 

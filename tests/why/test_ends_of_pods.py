@@ -122,7 +122,7 @@ ENDS = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize(("end", "cause", "words", "cure"), ENDS)
 def test_each_command_tells_a_repeated_end(cluster, ask, end, cause, words, cure):
     job = Pair(cluster, "train")
@@ -142,7 +142,6 @@ def test_each_command_tells_a_repeated_end(cluster, ask, end, cause, words, cure
     assert reported_stops(ask) == {cause: 2}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("end", "words", "cure"), [(end, words, cure) for end, _, words, cure in FINAL_ENDS])
 def test_an_end_that_fails_the_job_leads_the_answer(cluster, ask, end, words, cure):
     job = Pair(cluster, "train")
@@ -160,7 +159,6 @@ def test_an_end_that_fails_the_job_leads_the_answer(cluster, ask, end, words, cu
         assert cure in told.partition("Would help")[2]
 
 
-@pytest.mark.slow
 def test_an_exit_and_the_restart_of_all_containers_are_one_stop(cluster, ask):
     job = Pair(cluster, "train")
     pod = job.pods[0]
@@ -251,7 +249,6 @@ def test_the_policy_that_ended_a_volcano_job_is_named(cluster, ask, end, trigger
         assert ("RestartJob" in told) == (end is preempt)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("end", "cause"), [(preempt, "preemptedByScheduler"), (crash, "containerFailed")])
 def test_a_volcano_job_fails_at_its_max_retry(cluster, ask, end, cause):
     job = VolcanoJob(cluster, event="PodFailed", action="RestartJob")
@@ -269,7 +266,6 @@ def test_a_volcano_job_fails_at_its_max_retry(cluster, ask, end, cause):
     assert reported_stops(ask) == {cause: 2}
 
 
-@pytest.mark.slow
 def test_the_resumption_of_a_volcano_job_is_no_stop(cluster, ask):
     job = VolcanoJob(cluster, event="PodFailed", action="RestartJob")
     job.execute("AbortJob", "Aborted")

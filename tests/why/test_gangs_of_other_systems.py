@@ -364,7 +364,6 @@ def test_running_gang_is_scheduled_despite_earlier_refusals(
     assert (told.verdict, told.note) == (VerdictKind.SCHEDULED, "3 members running, none pending")
 
 
-@pytest.mark.slow
 def test_why_never_advises_removing_kueue_scheduling_gates(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("kueue/pod-group-incomplete")[:14]) as cluster:
         for kind, name in (("podgroup", "ring"), ("pod", "ring-0")):
@@ -394,7 +393,6 @@ def test_attempt_count_is_derived_from_scheduler_events(
         assert why(cluster, kind_named("podgroup"), key).attempts == attempts
 
 
-@pytest.mark.slow
 def test_why_notes_that_kueue_does_not_retry_deactivated_workload(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("kueue/admitted-but-not-ready-in-time")) as cluster:
         told = why(cluster, kind_named("podgroup"), "default/job-train-16720")

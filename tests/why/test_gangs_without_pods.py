@@ -171,7 +171,6 @@ def test_gpus_used_by_own_pods_do_not_count_as_shortage_of_gang(
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("gang", [_volcano(3, worker=3), _kueue()], ids=["Volcano", "Kueue"])
 def test_unread_or_tainted_nodes_give_cannot_tell_rather_than_no_room(
     sqlite_store: Store, gang: Manifest
@@ -228,7 +227,6 @@ def test_template_with_all_scheduling_fields_gets_definite_no_room(sqlite_store:
 ODD_VALUES: tuple[Any, ...] = (None, 0, -1, 2**64, "", "Gt", "a b", "1e400", [], {}, [{}])
 
 
-@pytest.mark.slow
 @given(st.sampled_from(list(paths(_full_pod_set()))), st.sampled_from(ODD_VALUES))
 def test_why_and_whatif_survive_any_malformed_pod_set_field(way: tuple[Any, ...], value: Any) -> None:
     pod_set = _full_pod_set()

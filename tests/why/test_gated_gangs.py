@@ -54,7 +54,6 @@ def test_queue_does_not_list_running_kueue_or_volcano_gang(name: str, tmp_path: 
         assert not queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters
 
 
-@pytest.mark.slow
 def test_whatif_reports_that_new_node_makes_room_for_gated_gang(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("volcano/gang-lacks-gpus")[:40]) as cluster:
         large = whatif(cluster, lambda fork: fork.apply([node("n9", cpu=32, gpu=4, memory="256Gi")]))

@@ -13,8 +13,6 @@ from support.questions.asking import answer, report
 
 CLUSTERS = DATA / "saved_clusters" / "lasting_claims"
 
-pytestmark = pytest.mark.slow
-
 
 def why_tune(name, forks=0):
     return answer(report(name, CLUSTERS), "Job/asr/tune", forks=forks)
@@ -91,6 +89,7 @@ def whatif(capsys, monkeypatch, tmp_path):
     return submit
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("name", "headline"),
     [("busy-zone-of-volume", "start: it needs 4 nodes"), ("node-without-slice", "start: it needs 4 nodes")],
@@ -99,6 +98,7 @@ def test_headline_says_whether_it_counts_the_master_that_has_a_node(whatif, name
     assert headline in whatif(name, pytorch_job(template_without_group(name)))
 
 
+@pytest.mark.slow
 def test_headline_leaves_out_the_master_that_has_a_node_if_the_devices_cannot_be_counted(whatif):
     options = [{"name": name, "deviceClassName": "gpu.nvidia.com", "count": 8} for name in "ab"]
     either = {

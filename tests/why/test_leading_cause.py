@@ -66,7 +66,6 @@ def test_expected_cause_leads_when_nodes_fail_for_different_reasons(nodes, size,
     assert leading(nodes, size) == cause
 
 
-@pytest.mark.slow
 @given(st.lists(st.sets(st.sampled_from((*TRAITS, "small")), max_size=2), min_size=1, max_size=6), st.data())
 def test_leading_cause_is_one_whose_removal_starts_the_job(nodes, data):
     """Except for a selector that selects a node which is large enough: its user wants that node."""
@@ -109,7 +108,6 @@ def test_an_admitted_workload_is_not_gated():
     assert (told.verdict, told.note) == ("Pending", "its Workload is admitted; it has no Pods")
 
 
-@pytest.mark.slow
 def test_too_small_rack_gets_exactly_one_add_node_remedy():
     told = answer(named_case("topology-rack-too-small"), "Job/n32/train", forks=200)
     assert [each.proved for each in told.would_help if each.kind.startswith("addNode")] == [True]

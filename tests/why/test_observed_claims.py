@@ -44,7 +44,7 @@ def created(manifest: Manifest, second: int = 0, namespace: str = "default") -> 
     return made
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("files", "subject", "cause", "needed"),
     [
@@ -124,7 +124,6 @@ def test_max_volume_count_message_makes_why_ask_for_unread_csi_nodes(tmp_path: P
         assert "kubectl get csinodes,volumeattachments -A" in why(cluster, POD, "default/p").finding
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "holders", "subject"),
     [
@@ -142,7 +141,6 @@ def test_whatif_schedules_job_after_deleting_pods_that_block_its_claims(
     assert found.not_judged == ()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("without", ["PersistentVolume", "PersistentVolumeClaim"])
 def test_whatif_reports_unread_volume_kind_even_after_adding_a_claim(tmp_path: Path, without: str) -> None:
     new = {**disk_claim("new", "disk"), "metadata": {"name": "new", "namespace": "research"}}
@@ -152,7 +150,6 @@ def test_whatif_reports_unread_volume_kind_even_after_adding_a_claim(tmp_path: P
     assert f"Cannot tell whether {FINETUNE}" in str(render_whatif(found))
 
 
-@pytest.mark.slow
 def test_a_pod_which_was_not_read_keeps_its_devices_in_a_fork(tmp_path: Path) -> None:
     changes = [each for each in dump(THREE_FILES) if each["object"]["metadata"]["name"] != "claims-0"]
     with observed(tmp_path, changes, listed=True) as cluster:
@@ -181,7 +178,6 @@ def test_the_manifests_of_a_disagreement_have_the_claims(tmp_path: Path) -> None
     assert state.volumes.claims["default/data"].is_bound
 
 
-@pytest.mark.slow
 def test_disagreement_manifests_preserve_bound_volume_claims_of_gang(tmp_path: Path) -> None:
     changes = [each for each in dump(CLUSTER) if not each["object"]["metadata"]["name"].startswith("rerank")]
     with observed(tmp_path, changes, listed=True) as cluster:

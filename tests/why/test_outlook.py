@@ -172,7 +172,6 @@ def test_gang_is_stuck_if_it_needs_a_member_that_a_service_bars(minimum, outlook
     assert answer(objects, "PodGroup/team/g").outlook == outlook
 
 
-@pytest.mark.slow
 def test_free_node_that_bars_the_job_is_no_spare_room_against_a_rival():
     others = *job("large", 8, nodeName="m"), *job("rival", 8, 1)
     wait = answer([node("n"), node("m"), *service_and_barred_job(), *others], TRAIN, forks=300).would_help[0]
@@ -232,7 +231,6 @@ def test_first_remedy_deletes_deadlocked_jobs_but_waits_for_sweep_jobs(mode, com
     assert ask_why(*others, *job("train", 8, 2)).would_help[0].kind == first
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("mode", "waits"), [("NonIndexed", True), ("Indexed", False)])
 def test_advice_lets_pods_run_in_turn_only_for_non_indexed_job(mode, waits):
     (owner, first), (_, second) = job("train", 32, 2), job("train", 32, 2)
@@ -243,7 +241,6 @@ def test_advice_lets_pods_run_in_turn_only_for_non_indexed_job(mode, waits):
     assert ("if its Pods need each other" in answered.findings[0].text) == waits
 
 
-@pytest.mark.slow
 def test_equal_node_is_not_advised_if_daemon_set_pods_leave_it_too_small():
     agents = thing("DaemonSet", "agent", api="apps/v1")
     answered = ask_why(owned(server(1), agents), *job("train", 64, 2))
@@ -290,7 +287,6 @@ def test_remedy_lists_only_other_jobs_that_also_start_in_simulation():
     assert "add a node like n (tested; also starts Job fits)" in default_advice(answered)
 
 
-@pytest.mark.slow
 def test_quota_and_nodes_remedy_is_sized_for_the_job_not_its_rivals():
     hard = {"requests.cpu": "64"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": hard}, status={"hard": hard, "used": hard})
@@ -301,7 +297,6 @@ def test_quota_and_nodes_remedy_is_sized_for_the_job_not_its_rivals():
     assert both.change.endswith("to 128, and first add a node like n")
 
 
-@pytest.mark.slow
 def test_quota_beside_new_nodes_is_sized_for_the_time_after_the_running_jobs():
     hard = {"requests.cpu": "64"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": hard}, status={"hard": hard, "used": hard})

@@ -27,7 +27,6 @@ def ask(tmp_path, capsys, monkeypatch):
     return run
 
 
-@pytest.mark.slow
 def test_headline_of_a_waiting_job_names_its_preemptor_and_no_warning_repeats_that(ask):
     code, out = ask(preempted_job(), "job/train", "-n", "nlp")
     assert code == 1
@@ -37,7 +36,6 @@ def test_headline_of_a_waiting_job_names_its_preemptor_and_no_warning_repeats_th
     assert "To prevent" not in out
 
 
-@pytest.mark.slow
 def test_json_and_agent_have_the_stop(ask):
     _, out = ask(preempted_job(), "job/train", "-n", "nlp", "-o", "json")
     told = json.loads(out)

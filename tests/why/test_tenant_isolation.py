@@ -169,7 +169,6 @@ def test_why_leaks_no_name_of_other_tenant_in_observed_cluster(steps):
         assert foreign_in_answers(cluster, [*ours_in(objects), (NODE, "n1")]) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["own-queue-full", "lent-no-reclaim", "priority-without-preemption", "strict-head-of-line"]
 )

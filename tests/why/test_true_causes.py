@@ -15,7 +15,6 @@ UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 ELSEWHERE = "2 node(s) didn't match PersistentVolume's node affinity"
 
 
-@pytest.mark.slow
 def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path: Path) -> None:
     objects = added(
         node("a", gpu=8),

@@ -109,7 +109,6 @@ def waiting_pod():
     return ask, dump, next(pods)
 
 
-@pytest.mark.slow
 def test_text_output_quotes_three_newest_warnings_including_evictions(why):
     ask, dump, pod = waiting_pod()
     said = [
@@ -125,7 +124,6 @@ def test_text_output_quotes_three_newest_warnings_including_evictions(why):
     assert "<Oldest>" in why(ask, dump, "-o", "json", events=events)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("more", [(), ("--level", "2"), ("-o", "json")])
 def test_huge_warning_is_truncated_and_stripped_of_escape_codes(why, more):
     ask, dump, pod = waiting_pod()

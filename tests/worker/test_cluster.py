@@ -194,7 +194,6 @@ def test_request_is_revalidated_after_concurrent_write(cluster: Cluster, other: 
     assert [line.subjects for line in lines(cluster)] == [("Pod/default/a",)]
 
 
-@pytest.mark.slow
 def test_retry_of_overtaken_request_locks_out_other_writers(cluster: Cluster, other: Cluster) -> None:
     """Somebody else writes whenever the request is admitted, and has to wait for it the second time."""
     writes: list[Future[Any]] = []

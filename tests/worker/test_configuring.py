@@ -62,7 +62,6 @@ def test_invalid_configuration_leaves_log_and_config_unchanged(cluster: Cluster)
     assert cluster.state.config == SchedulerConfigured()
 
 
-@pytest.mark.slow
 @given(default_clusters(), st.lists(profiles(), min_size=1, max_size=3), st.lists(actions(), max_size=8))
 def test_log_with_configuration_changes_replays_without_divergence(
     memory_cluster: MemoryCluster, several: list[Profile], does: list[Action]

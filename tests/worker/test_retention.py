@@ -46,7 +46,6 @@ def present(cluster: Cluster) -> list[object]:
     ]
 
 
-@pytest.mark.slow
 def test_prune_preserves_current_state_and_dry_run_predicts_result(memory_cluster: MemoryCluster) -> None:
     cluster, before = memory_cluster.cluster, present(memory_cluster.cluster)
     for position in range(cluster.position + 1):
@@ -87,7 +86,7 @@ def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(
     assert memory_cluster.wait(60).cluster.state.pods["default/placed"].phase == "Running"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_lagging_server_survives_prune_and_returns_410_for_old_positions(store: Store) -> None:
     api = Api(store)
     api.served.cluster.apply([node("n1", gpu=1), group("big", 1), pod("big-0", gpu=4, group="big"), pod("a")])

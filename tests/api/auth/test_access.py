@@ -36,7 +36,6 @@ def _example_path(path: str) -> str:
     return re.sub(r"\{\w+\}", "1", path.replace("{kind}", "pods" if "{namespace}" in path else "nodes"))
 
 
-@pytest.mark.slow
 def test_every_guarded_route_has_an_access_rule(api: Api) -> None:
     missing = {" ".join(route) for route in _guarded_routes(api)} - access_rules_by_route().keys()
     assert not missing, "add them to api/auth/rules.py, and run `make docs`"
@@ -53,7 +52,6 @@ def test_every_route_needs_a_valid_token(api: Api, tmp_path: Path, headers: dict
         assert (reply.status_code, reply.headers["www-authenticate"]) == (401, "Bearer"), path
 
 
-@pytest.mark.slow
 def test_403_is_identical_for_present_deleted_and_unknown_objects(api: Api, tmp_path: Path) -> None:
     api.post(PODS, pod("gone"), pod("present"))
     before = api.served.cluster.position
@@ -104,7 +102,7 @@ def test_write_with_another_namespace_in_its_body_returns_400(api: Api, tmp_path
     assert api.served.cluster.position == before
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("by", ["token", "server", "server without tokens"])
 def test_read_only_token_or_server_returns_403_for_every_write(api: Api, tmp_path: Path, by: str) -> None:
     api.post(PODS, pod("a"))
@@ -119,7 +117,6 @@ def test_read_only_token_or_server_returns_403_for_every_write(api: Api, tmp_pat
     assert api.refused("POST", f"{GANGER_V1}/whatif", json={"save": "fork"})[0] == 403
 
 
-@pytest.mark.slow
 def test_token_can_read_list_and_save_only_its_allowed_clusters(api: Api, tmp_path: Path) -> None:
     for cluster in ("default", "stage", "stage-hidden"):
         api.post(f"/clusters/{cluster}{PODS}", pod("a"))

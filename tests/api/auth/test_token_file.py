@@ -13,7 +13,6 @@ from support.running.tokens import bearer, require_tokens, write_tokens
 ENTRY = "user: a, token: secret-0123456789, namespaces: [a]"
 
 
-@pytest.mark.slow
 def test_tenant_token_opens_own_pages_but_not_metrics_or_namespace_delete(api: Api, tmp_path: Path) -> None:
     require_tokens(api, tmp_path, ada={"namespaces": ["default"], "write": True})
     api.client.headers.update(bearer("ada"))

@@ -46,7 +46,6 @@ def test_each_group_version_lists_its_resources(api: Api, path: str, names: str)
     assert " ".join(each["name"] for each in found["resources"]) == names
 
 
-@pytest.mark.slow
 def test_every_verb_advertised_in_discovery_has_a_route(api: Api) -> None:
     documented: dict[str, Any] = api.app.openapi()["paths"]
     methods = {"create": "post", "delete": "delete", "get": "get", "list": "get", "patch": "patch"}

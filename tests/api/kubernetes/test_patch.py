@@ -382,7 +382,6 @@ OPERATIONS = st.fixed_dictionaries(
 )
 
 
-@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     sent=st.tuples(st.just(JSON_PATCH), st.lists(OPERATIONS | VALUES, max_size=4))

@@ -303,7 +303,6 @@ def live(store: Store) -> Live:
     return Live(store)
 
 
-@pytest.mark.slow
 def test_all_watchers_receive_new_objects_and_end_at_shutdown(live: Live) -> None:
     async def run() -> None:
         await live.add("a", "b")

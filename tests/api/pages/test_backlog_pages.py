@@ -28,8 +28,6 @@ from support.running.api_world import GANGER_V1, Api
 from support.running.observed import added, as_listed, observed
 from support.running.tokens import bearer, require_tokens
 
-pytestmark = pytest.mark.slow
-
 SAVED = DATA / "saved_clusters"
 TRAIN = "/ui/namespaces/n04/jobs/train"
 COPIES = 6
@@ -121,6 +119,7 @@ def test_cpu_chart_warns_that_queued_jobs_mostly_have_no_pods(backlog: Api) -> N
     assert "A job that waits in a queue mostly has none" in _page(backlog, "/ui?resource=cpu").text
 
 
+@pytest.mark.slow
 def test_paging_and_sorting_the_job_list_reuse_one_cached_check(
     backlog: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -150,6 +149,7 @@ def test_running_link_on_home_page_lists_only_running_jobs(backlog: Api) -> None
     assert re.findall(r'<td data-of="job"><a [^>]*>([^<]+)', text) == ["old"]
 
 
+@pytest.mark.slow(one_in=2)
 def test_timed_out_page_names_omitted_parts_and_links_to_full_check(either: Api) -> None:
     either.served.pages.patience_s = 0
     text = _html(either, "/ui")
@@ -180,6 +180,7 @@ def test_totals_of_partly_checked_jobs_are_shown_as_lower_bounds(
     assert "16+ GPUs requested and waiting" in text
 
 
+@pytest.mark.slow
 def test_pod_lists_on_node_and_pending_pod_pages_are_paginated(api: Api) -> None:
     names = [f"p{number:02}" for number in range(MEMBERS_PER_PAGE + 1)]
     api.served.cluster.apply(
@@ -192,6 +193,7 @@ def test_pod_lists_on_node_and_pending_pod_pages_are_paginated(api: Api) -> None
     assert sorted(holders) == names
 
 
+@pytest.mark.slow
 def test_interrupted_report_projection_resumes_to_the_same_result(backlog: Api, tmp_path: Path) -> None:
     cluster, tries = backlog.served.cluster, 0
     with observed(tmp_path, added(*_backlog_objects())) as other:
@@ -207,6 +209,7 @@ def test_interrupted_report_projection_resumes_to_the_same_result(backlog: Api, 
     assert (found.jobs, found.capacity) == (whole.jobs, whole.capacity)
 
 
+@pytest.mark.slow
 def test_page_of_job_without_pods_has_chart_node_map_and_links(either: Api) -> None:
     text = _html(either, TRAIN)
     assert 'class="plot"' in text
@@ -217,6 +220,7 @@ def test_page_of_job_without_pods_has_chart_node_map_and_links(either: Api) -> N
     assert "old Job in n04" in _page(either, _link(text, "Job old")).text
 
 
+@pytest.mark.slow
 def test_no_page_labels_a_kueue_workload_as_a_podgroup(backlog: Api) -> None:
     workload = _link(_html(backlog, TRAIN), "Workload n04/job-train[^<]*")
     old_pod = next(each for each in _page(backlog, "/ui/pods").links if "/pods/old" in each)
@@ -244,6 +248,7 @@ def test_quota_page_paginates_its_queues_and_their_waiting_jobs(
     ]
 
 
+@pytest.mark.slow
 def test_tenant_sees_only_queued_jobs_of_its_own_namespaces(backlog: Api, tmp_path: Path) -> None:
     for namespace, waits in (("n04", True), ("idle", False), ("n04", True)):
         require_tokens(backlog, tmp_path, ada={"namespaces": [namespace]})
@@ -279,6 +284,7 @@ def test_timed_out_home_page_notes_that_longest_waits_are_omitted(api: Api) -> N
     assert "The longest waits are left out" in _page(api, "/ui").text
 
 
+@pytest.mark.slow
 def test_home_page_of_recorded_kueue_day_links_to_ten_longest_waits(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -296,6 +302,7 @@ def test_home_page_of_recorded_kueue_day_links_to_ten_longest_waits(
     assert _on_all_pages(api, links[0], pattern)[: len(rivals)] == rivals
 
 
+@pytest.mark.slow(one_in=2)
 def test_home_page_warns_that_a_filtered_namespace_does_not_exist(either: Api) -> None:
     text = _html(either, "/ui?namespace=n4")
     assert 'there is no namespace "n4" among those that were read' in unescape(text)

@@ -125,7 +125,6 @@ def test_record_shows_its_schedulers_words_as_text(sqlite_store: Store, api: Api
     assert "em" not in page.tags
 
 
-@pytest.mark.slow
 def test_repeats_of_a_wait_are_one_row_on_one_page(sqlite_store, api, monkeypatch):
     record = Advising(sqlite_store, node("n1"))
     for nodes in (1, 2, 3):

@@ -6,8 +6,6 @@ from ganger.domain.kube.kinds import NODE
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
 
-pytestmark = pytest.mark.slow
-
 
 def text_of(api, position):
     return Page(api.client.get(f"/ui/log/{position}").raise_for_status().text).text

@@ -48,7 +48,7 @@ def _search_page(api: Api, text: str) -> Page:
     return Page(reply.text)
 
 
-@pytest.mark.slow(ci_one_in=5)
+@pytest.mark.slow(one_in=20, ci_one_in=5)
 @pytest.mark.parametrize(
     ("text", "page"),
     [
@@ -117,7 +117,6 @@ def test_at_today_redirects_to_the_same_page_with_an_exact_timestamp(api: Api) -
     )
 
 
-@pytest.mark.slow
 def test_clusters_are_listed_without_opening_them(api_on_both: Api) -> None:
     api = api_on_both
     assert _redirect_of(api, "/") == "/ui"

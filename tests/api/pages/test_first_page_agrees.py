@@ -24,8 +24,6 @@ from support.running.api_world import GANGER_V1, application
 from support.running.observed import Change, added, observed, refused
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.slow
-
 PHASES = {
     "runs": ("Running", "Running"),
     "starts": ("Pending", "Pending"),
@@ -69,6 +67,7 @@ def _names_in_table(html: str, table: str) -> set[str]:
     return set(re.findall(r"(\w+)</a> <span", rows))
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(6, full=200), deadline=None)
 @given(
     st.lists(

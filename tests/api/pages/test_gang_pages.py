@@ -17,8 +17,6 @@ from support.running.api_world import PODS, Api
 from support.running.observed import added, observed
 from support.running.tokens import bearer, require_tokens
 
-pytestmark = pytest.mark.slow
-
 ROWS = [
     ("f", "waiting", "0 of 2 on nodes"),
     ("g", "waiting", "none"),
@@ -99,6 +97,7 @@ def test_an_unknown_state_is_refused(api: Api) -> None:
     assert 'state: Invalid value: "done": must be one of waiting, ' in Page(reply.text).text
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("gpus", "outlook", "marked", "resource", "tone"),
     [(8, "waits its turn", "a", "cpu", "held"), (16, "cannot start", "b", "GPUs", "bad")],

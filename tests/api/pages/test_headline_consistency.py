@@ -20,7 +20,7 @@ from support.paths import REPO
 from support.running.api_world import Api
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("saved", "namespace", "kind", "name"),
     [("native", "default", "podgroup", "llm"), ("kueue", "default", "job", "train")],
@@ -68,7 +68,6 @@ def test_event_message_has_the_same_redacted_cause_as_tenant_headline(api: Api) 
     assert "secret" not in holders
 
 
-@pytest.mark.slow
 def test_preemptor_page_shows_no_placement_exists_until_victims_end(api: Api) -> None:
     cluster = api.served.cluster
     cluster.apply([priority_class("high", 100), node("n0", gpu=8), pod("cheap", gpu=8, node="n0")])

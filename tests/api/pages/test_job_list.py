@@ -133,7 +133,6 @@ def test_job_list_is_filtered_and_sorted_by_query_parameters(busy: Api, query: s
     assert _names(_page(busy, f"/ui?{query}")) == names.split()
 
 
-@pytest.mark.slow
 def test_sort_by_stage_follows_the_order_in_which_a_job_starts(busy: Api) -> None:
     busy.served.cluster.apply([pod("awakes", node="n")])
     assert _names(_page(busy, "/ui?sort=stage"))[-2:] == ["awakes", "runs"]
@@ -152,7 +151,6 @@ def test_cluster_usage_is_hidden_if_pods_of_only_one_namespace_were_read(api: Ap
     assert ("in use in the cluster" in _page(api, "/ui").text) is not bool(lacks)
 
 
-@pytest.mark.slow
 def test_next_page_of_job_list_preserves_filter_and_sort_order(api: Api) -> None:
     names = [f"p{number:03}" for number in range(JOBS_PER_PAGE + 1)]
     api.served.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])

@@ -24,8 +24,6 @@ from support.objects.build import composite, group, node, pod
 from support.running.api_world import Api
 from support.running.record_writing import NODE, listed_pod, seen
 
-pytestmark = pytest.mark.slow
-
 GANG = "/namespaces/default/podgroups/g"
 
 SHOWN_PARTS = """() => [...document.querySelectorAll("[slot]")]
@@ -78,6 +76,7 @@ def _is_live_update(request: Request) -> bool:
     return "prefer" in request.headers
 
 
+@pytest.mark.slow
 def test_decisions_page_updates_rows_and_bars_and_keeps_a_row_open(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, "/decisions")
     page.locator(".decisions summary").last.click()
@@ -87,6 +86,7 @@ def test_decisions_page_updates_rows_and_bars_and_keeps_a_row_open(page: Page, c
     expect(page.locator(".decisions pre:visible")).to_contain_text("PodGroup/default/g")
 
 
+@pytest.mark.slow
 def test_open_gang_page_shows_scheduled_before_its_slow_sections_load(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, GANG)
     held: list[Route] = []
@@ -103,6 +103,7 @@ def test_open_gang_page_shows_scheduled_before_its_slow_sections_load(page: Page
     page.wait_for_function(f"parts => ({SHOWN_PARTS})() == parts", arg=loaded.evaluate(SHOWN_PARTS))
 
 
+@pytest.mark.slow
 def test_open_page_updates_within_a_second_of_a_commit(page: Page, cluster: Cluster) -> None:
     """One of ten changes is enough, since other tests can keep the machine busy."""
 
@@ -116,6 +117,7 @@ def test_open_page_updates_within_a_second_of_a_commit(page: Page, cluster: Clus
     assert any(seconds_until_shown(f"newcomer-{number}") < 1 for number in range(10))
 
 
+@pytest.mark.slow
 def test_open_page_loads_remedy_section_when_its_gang_waits_again(page: Page, cluster: Cluster) -> None:
     cluster.apply([node("n2", cpu="1")])
     _open(page, cluster, GANG)
@@ -124,6 +126,7 @@ def test_open_page_loads_remedy_section_when_its_gang_waits_again(page: Page, cl
     expect(page.locator("[slot=help]")).to_be_visible()
 
 
+@pytest.mark.slow
 def test_live_update_preserves_focus_input_scroll_and_open_sections(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, GANG)
     history = page.locator("details", has=page.locator("summary", has_text="History"))
@@ -138,6 +141,7 @@ def test_live_update_preserves_focus_input_scroll_and_open_sections(page: Page, 
     assert page.evaluate("scrollY") == 20
 
 
+@pytest.mark.slow
 def test_burst_of_changes_causes_few_page_updates_and_preserves_focus(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, "/nodes")
     link = page.get_by_role("link", name="n1", exact=True)
@@ -152,6 +156,7 @@ def test_burst_of_changes_causes_few_page_updates_and_preserves_focus(page: Page
     assert sum(map(_is_live_update, requests)) < len(names) / 3
 
 
+@pytest.mark.slow
 def test_home_page_updates_live_and_preserves_its_namespace_filter(page: Page, cluster: Cluster) -> None:
     cluster.apply([pod("other", cpu="9", namespace="theirs")])
     _open(page, cluster, "?namespace=default")
@@ -161,6 +166,7 @@ def test_home_page_updates_live_and_preserves_its_namespace_filter(page: Page, c
     expect(page.locator("#waiting")).to_have_count(0)
 
 
+@pytest.mark.slow
 def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
     page.goto("/ui/nodes")
     expect(page.locator("#live")).to_have_text("live")
@@ -171,6 +177,7 @@ def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
     expect(page.locator("main")).to_contain_text("meanwhile")
 
 
+@pytest.mark.slow
 def test_page_reconnects_to_a_restarted_server_with_a_shorter_log(page: Page, tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as first:
         first.post("/api/v1/nodes", node("a"), node("b"))
@@ -183,6 +190,7 @@ def test_page_reconnects_to_a_restarted_server_with_a_shorter_log(page: Page, tm
         expect(page.locator("tbody td:first-child")).to_have_text(["restarted"])
 
 
+@pytest.mark.slow
 def test_page_is_marked_out_of_date_during_a_recording_gap(page: Page, folder: Path) -> None:
     with closing(open_store(str(folder / "ganger.db"), create=False)) as store:
         record = Cluster.open(store, uuid4().hex, clock=SystemClock())

@@ -20,8 +20,6 @@ from support.pages.html_pages import Page
 from support.paths import REPO
 from support.running.tokens import bearer, require_tokens
 
-pytestmark = pytest.mark.slow
-
 
 def rows_of(text):
     return [Page(row).text for row in re.findall(r"<tr id=.*?</tr>", text, re.DOTALL)]

@@ -96,14 +96,12 @@ def test_gantt_chart_shows_the_whole_wait_even_at_a_past_position(waiting: Api) 
     assert _bars(waiting, f"{GANG}?at={during}") == _bars(waiting) == whole
 
 
-@pytest.mark.slow
 def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(waiting: Api) -> None:
     _delete_gang(waiting)
     _advance_hours(waiting, 9)
     assert _bars(waiting) == {"g": "waited for 5h", "early": "runs", "late": "runs"}
 
 
-@pytest.mark.slow
 def test_running_gang_page_shows_its_wait_time_and_run_time(started: Api) -> None:
     text = _text(started)
     for said in (

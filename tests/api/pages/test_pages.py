@@ -157,7 +157,6 @@ def rejected(api: Api) -> Api:
 GANG = "/namespaces/default/podgroups/g"
 
 
-@pytest.mark.slow
 def test_gang_page_contains_the_why_answer_and_the_history(rejected: Api) -> None:
     told = rejected.get(f"{GANGER_V1}{GANG}/why?deadline={LONG_S}")
     page = _page(rejected, f"/ui{GANG}")
@@ -292,7 +291,6 @@ def test_page_shows_taint_obstacles_and_preemption_candidates(api: Api, level: i
     _assert_pages_match_why(api, "", level)
 
 
-@pytest.mark.slow
 def test_page_of_a_succeeded_gang_reports_no_missing_pods(rejected: Api) -> None:
     rejected.post(NODES, node("n2", cpu="1"))
     rejected.settle()
@@ -356,7 +354,6 @@ def test_page_still_renders_when_server_is_too_busy_for_remedy_search(
     assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
 
 
-@pytest.mark.slow
 def test_remedy_search_failures_are_shown_under_would_help(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -377,7 +374,7 @@ def test_home_page_shows_cannot_tell_while_the_server_is_busy(
     assert "Cannot tell whether a job waits: the server is busy" in _page(rejected, "/ui").text
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("level", [2, 3])
 def test_levels_2_and_3_show_node_details_and_link_to_the_json(rejected: Api, level: int) -> None:
     page = _page(rejected, f"/ui{GANG}?level={level}")
@@ -442,7 +439,6 @@ def test_long_pod_list_continues_on_a_next_page(api: Api) -> None:
     ]
 
 
-@pytest.mark.slow
 def test_long_node_history_continues_on_a_next_page(api: Api) -> None:
     api.post(NODES, node("n1", cpu="1"))
     for number in range(ROWS_PER_PAGE):

@@ -1,7 +1,5 @@
 """A short gang that is released is nowhere said to be preempted."""
 
-import pytest
-
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
@@ -34,7 +32,6 @@ def test_whatif_calls_pods_of_a_short_gang_released_not_preempted(api: Api) -> N
     assert "preempted" not in text
 
 
-@pytest.mark.slow
 def test_page_and_history_call_a_short_gang_released_not_preempted(api: Api) -> None:
     _add_short_gang(api)
     api.served.cluster.configure(RELEASING)

@@ -110,7 +110,6 @@ def test_a_tenant_sees_no_gpus_of_others_in_the_chart(busy: Api, tmp_path: Path)
     assert busy.client.get("/ui/report?namespace=b", headers=bearer("a")).status_code == 403
 
 
-@pytest.mark.slow
 def test_the_table_is_sorted_and_cut_into_pages(busy: Api) -> None:
     def names(query: str) -> list[str]:
         table = re.search("<tbody>.*</tbody>", busy.client.get(f"/ui/report?{query}").text, re.DOTALL)
@@ -144,7 +143,6 @@ def test_empty_time_window_or_invalid_parameter_gets_an_explanation(
     assert text in Page(reply.text).text
 
 
-@pytest.mark.slow
 def test_report_links_a_deleted_podless_job_to_the_time_it_waited(api: Api) -> None:
     record = Advising(api.served.cluster.log.store, node("n1", gpu=8))
     job = batch_job(suspend=True, labels={"kueue.x-k8s.io/queue-name": "q"})

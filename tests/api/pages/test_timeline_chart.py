@@ -99,7 +99,6 @@ def test_log_with_a_single_timestamp_shows_usage_but_no_chart(api: Api) -> None:
     assert "<b>0</b> of 4 cpu in use" in _text(api, "/ui")
 
 
-@pytest.mark.slow
 def test_the_last_column_stays_marked_while_the_clock_runs(waited: Api) -> None:
     waited.clock.advance_to(waited.clock.now() + 1_000)
     present = _links(waited, "/ui")[0][-1]

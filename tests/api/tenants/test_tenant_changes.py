@@ -19,8 +19,6 @@ VIEWS = (
     "/ui/changes?all=true",
 )
 
-pytestmark = pytest.mark.slow
-
 
 def submit_gang_after(api, tmp_path, change):
     require_tokens(api, tmp_path, ada={"namespaces": ["lab"]}, root={"namespaces": ["*"]})
@@ -38,6 +36,7 @@ def test_tenant_sees_the_change_of_a_node(api, tmp_path):
         assert "node n1 was cordoned" in api.client.get(url, headers=bearer("ada")).text, url
 
 
+@pytest.mark.slow
 def test_tenant_does_not_learn_which_service_of_another_namespace_grew(api, tmp_path):
     submit_gang_after(api, tmp_path, replica("zzpod", namespace="zzteam"))
     (whole,) = api.get(WHY, **bearer("root"))["changes"]
@@ -53,6 +52,7 @@ def test_tenant_does_not_learn_which_service_of_another_namespace_grew(api, tmp_
         assert api.client.get(f"{url}{whole['position']}", headers=bearer("ada")).status_code == 404
 
 
+@pytest.mark.slow
 def test_tenant_sees_only_its_own_victims_and_is_told_so(api, tmp_path):
     cordoned = node("n1", gpu=8) | {"spec": {"unschedulable": True}}
     submit_gang_after(api, tmp_path, [cordoned, pod("zzpod", namespace="zzteam", gpu=8)])

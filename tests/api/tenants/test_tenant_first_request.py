@@ -18,8 +18,6 @@ READER, ADMIN = bearer("ada"), bearer("root")
 OURS = f"{GANGER_V1}/namespaces/default/pods"
 PRESENT = (f"{GANGER_V1}/why", f"{OURS}/stays/why", f"{OURS}/stays/history", f"{GANGER_V1}/log/head", PODS)
 
-pytestmark = pytest.mark.slow
-
 
 @contextmanager
 def _new_server(store, tmp_path):
@@ -48,6 +46,7 @@ def _record_past(store):
     return record, past
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("users", "is_pruned"),
     [

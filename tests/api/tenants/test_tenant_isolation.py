@@ -192,7 +192,6 @@ def test_no_page_of_an_event_leaks_names_of_another_tenant(api: Api, tmp_path: P
     assert any(secrets.search(api.client.get(url, headers=ADMIN).text) for url in urls)
 
 
-@pytest.mark.slow
 def test_volumes_and_devices_leak_no_claim_names_of_another_tenant(api: Api) -> None:
     shared = map(example, ("Node", "StorageClass", "PersistentVolume", "DeviceClass", "ResourceSlice"))
     own = list(map(example, ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "Pod")))
@@ -209,7 +208,6 @@ def test_volumes_and_devices_leak_no_claim_names_of_another_tenant(api: Api) -> 
         _request_no_leak(api, secrets_of(api), "GET", url)
 
 
-@pytest.mark.slow
 def test_other_tenants_volume_name_stays_hidden_from_creation_to_deletion(api: Api) -> None:
     theirs = volumes.with_metadata(volumes.claim("zzdata", "local"), namespace=THEIRS)
     attached = {"attacher": volumes.DRIVER, "nodeName": "n1", "source": {"persistentVolumeName": "zzdisk"}}
@@ -479,7 +477,7 @@ def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, gu
         assert right.splitlines() == wrong.replace("yy", "zz").splitlines(), url
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "url", ["/ui", "/ui/find?object=pod/a", "/ui/namespaces/default/pods/a/whatif?change=delete"]
 )
@@ -496,7 +494,6 @@ def test_malformed_subject_error_is_the_same_for_tenant_and_admin(api: Api) -> N
     assert api.refused("GET", url, headers=READER) == api.refused("GET", url, headers=ADMIN)
 
 
-@pytest.mark.slow
 def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
     cluster = _record_foreign_name(api).cluster
     prune(cluster, cluster.position)
@@ -617,7 +614,6 @@ def test_words_hidden_in_a_message_stay_in_field_names_and_own_texts(api: Api) -
     assert "default-scheduler decides" in shown["note"]
 
 
-@pytest.mark.slow
 def test_fixed_words_of_recorded_scheduler_messages_are_never_redacted() -> None:
     unknown = set()
     for path in (*NATIVE, *FOREIGN.glob("*/*.jsonl*")):
@@ -638,7 +634,6 @@ def test_hidden_objects_do_not_count_against_the_search_result_limit(
     assert api.client.get("/ui/find?object=etl", headers=READER).url.path.endswith("/etl-nightly")
 
 
-@pytest.mark.slow
 def test_name_index_is_built_only_for_a_server_with_tokens(api: Api) -> None:
     simulate(api)
     for policy, is_built in ((AccessPolicy(), False), (api.app.state.policy, True)):

@@ -18,8 +18,6 @@ KUEUE, VOLCANO, KAI = "kueue.x-k8s.io/v1beta2", "scheduling.volcano.sh/v1beta1",
 NAMED = DATA / "saved_clusters" / "quota" / "named"
 MARKER = re.compile(r".{0,120}zz.{0,40}")
 
-pytestmark = pytest.mark.slow
-
 
 def _object(version, kind, key, **spec):
     namespace, _, name = key.rpartition("/")
@@ -115,6 +113,7 @@ def _leaks(api, urls):
     return {url: found for url, reply in replies.items() if (found := MARKER.findall(reply.text))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_all_routes_show_the_same_queues_as_quota(api, tmp_path, system):
     objects = SYSTEMS[system]
@@ -126,6 +125,7 @@ def test_all_routes_show_the_same_queues_as_quota(api, tmp_path, system):
         assert {"ourqueue", "ourtop"} <= set(re.findall(r"\w+", shown)), route
 
 
+@pytest.mark.slow
 def test_a_training_runtime_does_not_show_the_namespaces_in_its_affinity(api, tmp_path):
     def runtime(*namespaces):
         term = {"topologyKey": "rack", "labelSelector": {}, "namespaces": list(namespaces)}
@@ -164,6 +164,7 @@ def _urls_of_train(home):
     return (*of_job, f"/ui{path}", f"{GANGER_V1}/why", f"{GANGER_V1}/quota")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "case", ["lent-no-reclaim", "reclaim-only-lower", "strict-neighbour-blocks-borrowing"]
 )
@@ -178,6 +179,7 @@ def test_why_does_not_name_the_other_queues_of_a_cohort(api, tmp_path, case):
     assert "hidden" not in str([each["commands"] for each in shown["wouldHelp"]])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("selector", [_selecting("zzteam"), {"matchLabels": {"team": "zzteam"}}])
 def test_why_does_not_say_which_namespaces_a_queue_selects_instead(api, tmp_path, selector):
     home, objects = _with_other_teams_queues("namespace-selector-missing")

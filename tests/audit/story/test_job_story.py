@@ -62,7 +62,6 @@ def excerpt(tmp_path):
         yield Excerpt(cluster, Ref("Job", "team-ba", "tune"))
 
 
-@pytest.mark.slow
 def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
     told = [
         (each.text, each.findings[0].stage if each.findings else None)
@@ -94,7 +93,6 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("unread", ["", "Job"], ids=["job was read", "only its Pods were read"])
 def test_history_route_of_deleted_job_includes_all_its_pods(tmp_path, unread):
     with (
@@ -148,7 +146,6 @@ def test_job_history_excludes_unrelated_pod_with_similar_name(excerpt):
     ]
 
 
-@pytest.mark.slow
 def test_wait_has_the_size_of_the_job_before_all_its_pods_exist(tmp_path):
     template = {"spec": pod("template", gpu=8)["spec"]}
     job = batch_job(template=template, parallelism=4, completions=4, completionMode="Indexed")
@@ -163,7 +160,6 @@ def test_wait_has_the_size_of_the_job_before_all_its_pods_exist(tmp_path):
     assert "needs 4 nodes" in wait.findings[0].summary
 
 
-@pytest.mark.slow
 def test_preemptor_of_equal_priority_is_in_the_way_but_does_not_overtake(tmp_path):
     changes = recorded("kueue/preempted")
     for change in changes:

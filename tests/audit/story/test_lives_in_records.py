@@ -15,8 +15,6 @@ from ganger.worker.cluster import Cluster
 from support.paths import DATA
 from support.stores.empty_store import open_new_store
 
-pytestmark = pytest.mark.slow
-
 FOLDER = DATA / "lives"
 
 
@@ -26,6 +24,7 @@ def log():
         yield cache(lambda name: stack.enter_context(ganger.open(FOLDER / f"{name}.jsonl.zst")))
 
 
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("name", "job", "words"),
     [

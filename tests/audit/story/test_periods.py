@@ -101,7 +101,6 @@ def test_periods_follow_each_other_and_match_the_report(
         assert not any("at least" in each for each in (story.summary, *(one.text for one in story.items)))
 
 
-@pytest.mark.slow
 def test_the_crash_that_ends_a_job_is_no_wait(tmp_path):
     changes = job_changes([0, 0, 0, 0, 0, 61, 0, 0], False, len(STAGES), "Failed")
     last = max(n for n, each in enumerate(changes) if each["object"].get("status", {}).get("startTime"))

@@ -22,7 +22,6 @@ from ganger.worker.cluster import Cluster
 from support.paths import DATA
 from support.questions.asking import answer
 
-pytestmark = pytest.mark.slow
 RECORD = DATA / "recordings" / "clusters" / "kueue-day" / "flavors.jsonl.zst"
 WORKLOAD = "Workload.kueue.x-k8s.io"
 

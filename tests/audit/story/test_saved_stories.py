@@ -12,7 +12,7 @@ FOLDER = DATA / "stories"
 CASES = json.loads((FOLDER / "cases.json").read_text())
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_output_has_what_happened(case, capsys, monkeypatch):
     arguments = [str(FOLDER / each) if each.endswith(".zst") else each for each in case["ask"].split()]

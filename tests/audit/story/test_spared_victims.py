@@ -1,7 +1,5 @@
 """A story does not show a preemption that was called off as an eviction."""
 
-import pytest
-
 from ganger.audit.story.story import build_story_page
 from ganger.domain.findings.phrase import Ref
 from ganger.history.excerpt import Excerpt
@@ -14,7 +12,6 @@ def preemptions(staged, **how):
     return [each.text for each in items if each.type == "PodEvicted"]
 
 
-@pytest.mark.slow
 def test_story_distinguishes_called_off_preemption_from_real_one(sqlite_store):
     staged = StagedFailures(EventLog(sqlite_store, "real"), 2).submit("blue/low", 2).run(10)
     staged.world.server.denied_namespaces.add("red")

@@ -70,7 +70,6 @@ def member(name, **spec):
     return pod(name, cpu="1", group="g", **spec)
 
 
-@pytest.mark.slow
 def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
     world.apply(node("n", cpu="1"), group("g", 3), wait=30)
     for name in "abc":
@@ -234,7 +233,6 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     assert rows[-1] == "went from a minCount of 2 to 1"
 
 
-@pytest.mark.slow
 def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
     world.apply(node("n", cpu="3"), *(pod(each, cpu="1") for each in ("r1", "r2", "r3")), wait=1)
     world.apply(group("g", 3), member("a"), member("b"), member("c"), wait=60)
@@ -362,7 +360,6 @@ def waits_of(world, subject):
     return [fact for each in world.story(subject).items for fact in each.facts if "waited" in fact]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("subject", ["PodGroup/default/z", "Pod/default/z-0"])
 def test_a_part_of_a_tree_has_a_wait_for_each_other_group_that_blocks(world, subject):
     x, y, z = (group_with_pods(name, 2, [1, 1], parent="top") for name in "xyz")
@@ -378,7 +375,6 @@ def test_a_part_of_a_tree_has_a_wait_for_each_other_group_that_blocks(world, sub
     assert build_story_page(excerpt, after=before.position).items == (last,)
 
 
-@pytest.mark.slow
 def test_a_group_neither_starts_nor_waits_by_an_attempt_for_its_sibling(world):
     small, large = (
         group_with_pods(name, 1, [cpus], parent="top") for name, cpus in (("small", 2), ("large", 9))

@@ -30,8 +30,6 @@ from support.running.observed import refused
 from support.stores.waiting import wait_for
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.slow
-
 LENT = REPO / "examples" / "clusters" / "kueue-lent.json"
 
 
@@ -70,7 +68,7 @@ def test_why_and_pending_tools_give_the_known_cause_of_each_saved_case(case):
     assert listed == [each["code"] for each in told["findings"][: truth["exit"]]]
 
 
-@pytest.mark.slow(ci_one_in=15)
+@pytest.mark.slow(one_in=40, ci_one_in=15)
 @pytest.mark.parametrize("case", sorted(NAMED.glob("*/")), ids=lambda case: case.name)
 def test_why_tool_gives_the_known_cause_of_each_kueue_quota_case(case):
     truth = json.loads((case / "truth.json").read_text())
@@ -93,6 +91,7 @@ def _gist(finding):
     )
 
 
+@pytest.mark.slow
 def test_tools_commands_and_routes_give_the_same_findings(ganger, folder):
     cases = {
         **{
@@ -127,6 +126,7 @@ def test_tools_commands_and_routes_give_the_same_findings(ganger, folder):
                 assert list(map(_gist, each)) == [_gist(one["findings"][0]) for one in listed["items"]]
 
 
+@pytest.mark.slow
 def test_tools_answer_alike_from_server_and_file_and_accept_bare_names(ganger, folder):
     ganger("log", "import", str(LENT))
     with (
@@ -170,6 +170,7 @@ def test_tools_are_typed_read_only_and_take_no_file_url_or_command():
         assert not re.search("file|path|url|server|store|context|command|save", " ".join(arguments))
 
 
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize(
     ("tool", "arguments", "text"),
     [
@@ -209,6 +210,7 @@ def test_pending_tool_filters_by_name_and_flags_an_unknown_namespace():
         assert elsewhere.endswith("started: job/research/train")
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("number", "code"), [(None, 0), (signal.SIGTERM, 0), (signal.SIGINT, 130)])
 def test_mcp_server_exits_on_eof_or_signal_and_removes_its_temp_files(folder, number, code):
     client = {
@@ -291,6 +293,7 @@ def test_whatif_does_not_give_a_job_the_cause_of_another(folder):
     assert small == "Pod/default/small: it still waits, with the cause scheduling.resources"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "state"),
     [({"suspend": True}, "has not started"), ({"managedBy": "example.com/a"}, "may not have started")],
@@ -300,6 +303,7 @@ def test_whatif_hedges_on_an_unaffected_job_only_if_its_start_is_unknown(folder,
         assert agent.ask("whatif", name="train", cordon=["n"])["about"].endswith(f"; it {state}")
 
 
+@pytest.mark.slow
 def test_answers_are_marked_stale_when_the_recorder_has_been_silent(ganger, folder):
     with (
         ChangingApiServer().running() as server,
@@ -316,6 +320,7 @@ def test_answers_are_marked_stale_when_the_recorder_has_been_silent(ganger, fold
             assert answer["notes"][0].startswith("This may be out of date")
 
 
+@pytest.mark.slow
 def test_long_lists_come_in_pages_with_all_items(folder):
     names = [f"gang-{number:03}" for number in range(50)]
     pods = [refused(pod(f"{each}-0", gpu=8, group=each), "ü\x1b" * 3000) for each in names]
@@ -355,6 +360,7 @@ def test_truncation_drops_all_commands_of_a_remedy_or_none():
     }
 
 
+@pytest.mark.slow
 def test_mcp_server_sees_new_store_events_and_never_writes(memory_cluster, folder):
     def rows():
         with closing(sqlite3.connect(folder / "ganger.db")) as connection:

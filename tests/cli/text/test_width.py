@@ -84,7 +84,7 @@ def test_queue_quota_report_whatif_and_plan_fit_narrow_screens(at_width, command
     assert at_width(width, *command.split())
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.usefixtures("memory_cluster")
 @pytest.mark.parametrize("width", [40, 60, 80])
 def test_output_of_store_commands_fits_narrow_screens(at_width, width):

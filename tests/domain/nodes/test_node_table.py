@@ -91,7 +91,6 @@ CHANGES = st.one_of(
 )
 
 
-@pytest.mark.slow
 @given(st.lists(CHANGES, max_size=40))
 def test_incrementally_updated_columns_equal_freshly_built_ones(changes: list[tuple[str, str, dict]]) -> None:
     nodes = NodeTable()

@@ -46,7 +46,6 @@ def with_host_port(manifest: Manifest) -> Manifest:
     return manifest
 
 
-@pytest.mark.slow
 @MANY
 @given(clusters(), st.integers(0, 40))
 def test_place_picks_same_nodes_as_naive_loop(cluster: Cluster, count: int) -> None:
@@ -56,7 +55,6 @@ def test_place_picks_same_nodes_as_naive_loop(cluster: Cluster, count: int) -> N
     assert np.array_equal(usage.used, plain.used)
 
 
-@pytest.mark.slow
 @MANY
 @given(clusters(), st.lists(clusters(), min_size=1, max_size=3), st.data())
 def test_place_matches_naive_loop_for_interleaved_pod_shapes(
@@ -102,7 +100,6 @@ def test_place_matches_naive_loop_for_quantities_beyond_64_bits(cluster: Cluster
     assert placed == place_one_by_one(table.usage_for_cycle(), cluster.shape, count)
 
 
-@pytest.mark.slow
 @MANY
 @given(clusters(), profiles(), st.integers(0, 40))
 def test_place_matches_naive_loop_with_any_scoring_profile(
@@ -123,7 +120,6 @@ def test_place_matches_naive_loop_with_any_profile_beyond_64_bits(
     assert placed == place_one_by_one(table.usage_for_cycle(profile), cluster.shape, count)
 
 
-@pytest.mark.slow
 @given(clusters(), st.lists(profiles(), min_size=2, max_size=4))
 def test_cache_of_one_profile_does_not_affect_placement_with_another(
     cluster: Cluster, several: list[Profile]
@@ -136,7 +132,6 @@ def test_cache_of_one_profile_does_not_affect_placement_with_another(
     ]
 
 
-@pytest.mark.slow
 @MANY
 @given(
     st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from([1, 2, 4])), min_size=2, max_size=9),
@@ -171,7 +166,6 @@ def test_place_within_topology_domain_matches_naive_loop(
         assert place_pods(one, shape, count) == place_one_by_one(other, shape, count)
 
 
-@pytest.mark.slow
 @MANY
 @given(st.booleans(), st.data())
 def test_caches_of_earlier_cycles_match_fresh_table_after_changes(huge: bool, data: st.DataObject) -> None:
@@ -220,7 +214,6 @@ def cached_domain_values(usage: NodeUsage, shape: PodShape) -> list[Any]:
     return found
 
 
-@pytest.mark.slow
 @MANY
 @given(clusters(), st.integers(0, 20))
 def test_place_matches_reference_implementation(cluster: Cluster, count: int) -> None:
@@ -236,7 +229,6 @@ def test_place_matches_reference_for_quantities_beyond_64_bits(cluster: Cluster,
     assert [usage.names[row] for row in rows] == place_by_reference(cluster, count)
 
 
-@pytest.mark.slow
 @MANY
 @given(clusters())
 def test_node_filters_match_reference_implementation(cluster: Cluster) -> None:
@@ -248,7 +240,6 @@ def test_node_filters_match_reference_for_quantities_beyond_64_bits(cluster: Clu
     check_filters(cluster)
 
 
-@pytest.mark.slow
 @MANY
 @given(clusters())
 def test_node_scores_match_reference_implementation(cluster: Cluster) -> None:
@@ -260,7 +251,7 @@ def test_node_scores_match_reference_for_quantities_beyond_64_bits(cluster: Clus
     check_scores(cluster)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("seed", "wanted"),
     [
@@ -376,7 +367,6 @@ def test_place_picks_expected_nodes_in_order_in_handwritten_cases(
     assert place_by_reference(cluster, 4) == expected
 
 
-@pytest.mark.slow
 @MANY
 @given(clusters(), st.integers(1, 12))
 def test_forgetting_placed_pods_restores_node_usage_and_feasibility(cluster: Cluster, count: int) -> None:

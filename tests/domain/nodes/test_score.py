@@ -50,7 +50,6 @@ def test_fit_score_ignores_resources_with_zero_allocatable(cpu: str, memory: str
     assert scores.points["NodeResourcesFit"].tolist() == [expected]
 
 
-@pytest.mark.slow
 @given(clusters())
 def test_image_locality_in_domain_counts_nodes_of_whole_cluster(cluster: Cluster) -> None:
     usage, hosts = cluster.table().usage_for_cycle(), hosts_of(cluster)
@@ -203,7 +202,6 @@ def test_total_score_is_weighted_sum_of_plugin_scores() -> None:
     assert scores.total.tolist() == [5 * 65 + 100, 5 * 52 + 100]
 
 
-@pytest.mark.slow
 @given(clusters(), profiles())
 def test_fit_score_of_any_strategy_matches_reference_implementation(
     cluster: Cluster, profile: Profile
@@ -211,7 +209,6 @@ def test_fit_score_of_any_strategy_matches_reference_implementation(
     check_strategy(cluster, profile)
 
 
-@pytest.mark.slow
 @given(clusters(huge=True), profiles())
 def test_fit_score_of_any_strategy_matches_reference_beyond_64_bits(
     cluster: Cluster, profile: Profile
@@ -230,7 +227,6 @@ def check_strategy(cluster: Cluster, profile: Profile) -> None:
     )
 
 
-@pytest.mark.slow
 @given(st.booleans(), profiles(), st.data())
 def test_single_node_score_and_capacity_match_vectorized_results(
     huge: bool, profile: Profile, data: st.DataObject

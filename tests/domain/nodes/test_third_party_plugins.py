@@ -166,7 +166,6 @@ def test_state_with_a_custom_filter_round_trips_and_replays() -> None:
     assert_deterministic(Lines(lines_of(memory_cluster)))
 
 
-@pytest.mark.slow
 @given(default_clusters(), st.lists(actions(), max_size=12))
 def test_no_schedulable_entity_misses_its_retry_with_custom_plugins(
     memory_cluster: MemoryCluster, does: list[Action]
@@ -201,7 +200,6 @@ def test_custom_score_plugin_steers_pods_to_its_preferred_nodes(weight: int | No
     }
 
 
-@pytest.mark.slow
 @given(clusters(), st.integers(1, 9), st.integers(1, 30))
 def test_batch_placement_with_a_custom_score_equals_one_by_one_placement(
     cluster: Drawn, weight: int, count: int
@@ -355,7 +353,7 @@ def test_get_and_why_read_a_log_without_its_plugin_installed(project: Project) -
     assert "Would help   not known: the configuration enables plugin TeamNodes" in told
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("line", ["replay", "why podgroup/job --level 2", "run"])
 def test_run_replay_and_detailed_why_fail_if_the_plugin_is_missing(project: Project, line: str) -> None:
     assert project.ganger(line, installed=False, code=2).stderr.endswith(f"{MISSING}\n")

@@ -101,7 +101,7 @@ def _paths(value: Any) -> Iterator[str]:
                 yield from (f"{step}.{rest}" for rest in _paths(item))
 
 
-@pytest.mark.slow(ci_one_in=5)
+@pytest.mark.slow(one_in=20, ci_one_in=5)
 @pytest.mark.parametrize("kind", [*CLAIM_KINDS, POD], ids=lambda kind: kind.name)
 def test_malformed_object_is_rejected_or_breaks_no_scheduling_or_table(kind: Kind) -> None:
     others = [each for each in examples() if each["kind"] != kind.name]

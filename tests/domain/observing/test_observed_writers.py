@@ -101,7 +101,6 @@ def test_a_watch_file_has_the_same_writers_and_their_times(export):
     assert rfc3339(by_step(events)["relabelled"].at) == "2026-12-31T16:23:19Z"
 
 
-@pytest.mark.slow
 def test_a_redacted_log_has_no_writers(export):
     assert {event.writers for event in export(WATCH, "--redact")} == {None}
 
@@ -143,7 +142,6 @@ def test_only_a_named_user_is_the_writer_of_a_request(actor, writer):
     assert writer_of(EVENT_READER.decode_event(draft.type, line), None) == writer
 
 
-@pytest.mark.slow
 def test_an_audited_user_is_named_for_what_the_request_changed(export, tmp_path):
     requests = [
         ("ada", "create", None, "ready"),

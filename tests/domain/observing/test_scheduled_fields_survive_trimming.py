@@ -150,7 +150,6 @@ def _survives(full: Manifest, path: FieldPath) -> bool:
     return path in _paths(msgspec.json.decode(added[0].object))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "kept", "deep_field"),
     [

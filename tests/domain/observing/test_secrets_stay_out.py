@@ -123,7 +123,6 @@ def _early_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 2)
 
 
-@pytest.mark.slow
 def test_by_default_the_store_has_no_secret(sqlite_path: Path) -> None:
     assert _secrets_in_record(sqlite_path, "scheduling") == set()
 

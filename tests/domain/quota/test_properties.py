@@ -2,7 +2,6 @@
 
 from fractions import Fraction
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
@@ -90,7 +89,6 @@ def tree_after(before, answer, gone):
     return tree
 
 
-@pytest.mark.slow
 @given(trees())
 def test_no_admission_exceeds_quota_or_borrowing_limit(drawn):
     before, new = drawn
@@ -100,7 +98,6 @@ def test_no_admission_exceeds_quota_or_borrowing_limit(drawn):
         assert is_within_limits(tree_after(before, answer, {victim.workload for victim in answer.victims}))
 
 
-@pytest.mark.slow
 @given(trees())
 def test_every_preemption_victim_is_needed_for_the_admission(drawn):
     before, new = drawn
@@ -117,7 +114,6 @@ def test_every_preemption_victim_is_needed_for_the_admission(drawn):
             assert not is_within_limits(tree) or (avoids_borrowing and tree.borrows_any(node, answer.usage))
 
 
-@pytest.mark.slow
 @given(trees(), st.randoms(use_true_random=True))
 def test_admit_and_settle_do_not_depend_on_order_of_objects(drawn, random):
     whole = with_workloads(*drawn)
@@ -132,7 +128,6 @@ def test_admit_and_settle_do_not_depend_on_order_of_objects(drawn, random):
     ]
 
 
-@pytest.mark.slow
 @given(trees())
 def test_predictions_do_not_mutate_a_passed_quota_tree(drawn):
     whole = with_workloads(*drawn)
@@ -159,7 +154,6 @@ def test_queue_backlog_never_skips_workload_that_could_get_quota(drawn):
             )
 
 
-@pytest.mark.slow
 @given(trees(), st.randoms(use_true_random=True))
 def test_cached_admissions_match_separate_admit_call_per_workload(drawn, random):
     before, new = drawn

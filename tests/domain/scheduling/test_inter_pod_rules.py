@@ -49,21 +49,18 @@ def same_evaluation(one: NodeUsage, other: NodeUsage, shape: PodShape) -> bool:
     )
 
 
-@pytest.mark.slow
 @MANY
 @given(crowded_clusters())
 def test_filters_with_inter_pod_rules_match_reference_implementation(cluster: Cluster) -> None:
     check_filters(cluster)
 
 
-@pytest.mark.slow
 @MANY
 @given(crowded_clusters())
 def test_scores_with_inter_pod_rules_match_reference_implementation(cluster: Cluster) -> None:
     check_scores(cluster)
 
 
-@pytest.mark.slow
 @MANY
 @given(crowded_clusters(), st.integers(0, 20))
 def test_place_with_inter_pod_rules_matches_reference_implementation(cluster: Cluster, count: int) -> None:
@@ -104,7 +101,6 @@ def test_affinity_score_applies_hard_pod_affinity_weight_like_reference(
     )
 
 
-@pytest.mark.slow
 @MANY
 @given(crowded_clusters(), st.lists(st.sampled_from(LIVING), min_size=1, max_size=8))
 def test_different_pods_placed_in_sequence_get_same_nodes_as_reference(
@@ -117,7 +113,6 @@ def test_different_pods_placed_in_sequence_get_same_nodes_as_reference(
     assert found == [trial.node for trial in place_all_by_the_rules(pods, hosts_of(cluster))]
 
 
-@pytest.mark.slow
 @given(crowded_clusters(), st.lists(st.sampled_from(NEIGHBOURS), min_size=1, max_size=6), st.data())
 def test_forgetting_placed_pods_restores_filter_results_and_scores(
     cluster: Cluster, pods: list[Manifest], data: st.DataObject
@@ -130,7 +125,6 @@ def test_forgetting_placed_pods_restores_filter_results_and_scores(
         assert same_evaluation(usage, table.usage_for_cycle(), pod_shape(each))
 
 
-@pytest.mark.slow
 @MANY
 @given(crowded_clusters(), st.lists(st.sampled_from(NEIGHBOURS), min_size=1, max_size=4), st.data())
 def test_forgetting_bound_pods_equals_cluster_built_without_them(
@@ -150,7 +144,6 @@ def test_forgetting_bound_pods_equals_cluster_built_without_them(
         assert same_evaluation(usage, cluster.table().usage_for_cycle(), pod_shape(each))
 
 
-@pytest.mark.slow
 @MANY
 @given(
     crowded_clusters(),
@@ -184,7 +177,6 @@ def test_node_must_pass_filters_with_and_without_its_nominated_pods(
         assert evaluation.feasible[row] == (refusal is None) == fits_on_node(usage, shape, row)
 
 
-@pytest.mark.slow
 @given(
     crowded_clusters(),
     st.integers(1, 20),

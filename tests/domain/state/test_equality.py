@@ -10,7 +10,6 @@ from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing import MemoryCluster, group, memory_clusters, node, pod
 
 
-@pytest.mark.slow
 @given(memory_clusters(min_size=8), st.data())
 def test_the_same_log_gives_equal_states_whatever_their_caches(cluster, data):
     events = cluster.events
@@ -24,7 +23,6 @@ def test_the_same_log_gives_equal_states_whatever_their_caches(cluster, data):
     assert earlier != cluster.state
 
 
-@pytest.mark.slow
 @given(memory_clusters(min_size=4), memory_clusters(min_size=4))
 def test_states_at_one_position_are_equal_exactly_if_their_snapshots_are(one, other):
     first, second = State(), State()

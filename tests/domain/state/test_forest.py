@@ -82,7 +82,6 @@ def is_in_ring(state: State, of: Group) -> bool:
     return False
 
 
-@pytest.mark.slow
 @given(forests())
 def test_incremental_ancestors_and_quorums_match_naive_computation(steps: list[ForestStep]) -> None:
     story = MemoryLog(node("n"))
@@ -99,7 +98,6 @@ def test_incremental_ancestors_and_quorums_match_naive_computation(steps: list[F
         assert state.forest.has_quorum(each) is plain_ready(state, each), each.subject
 
 
-@pytest.mark.slow
 @given(forests())
 def test_pending_pods_are_queued_as_one_entity_per_root_group(steps: list[ForestStep]) -> None:
     story = MemoryLog(node("n"))
@@ -131,7 +129,6 @@ def test_pending_pods_are_queued_as_one_entity_per_root_group(steps: list[Forest
             assert lane is Lane.GATED
 
 
-@pytest.mark.slow
 @given(forests())
 def test_group_trees_and_quorums_survive_snapshot_round_trip(steps: list[ForestStep]) -> None:
     story = MemoryLog(node("n"))

@@ -397,7 +397,6 @@ def test_each_event_requeues_only_the_pods_and_gangs_it_could_help(
     assert awake is (waiter in wakes)
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=12))
 def test_no_schedulable_entity_misses_its_retry_in_random_cluster(cluster: MemoryCluster) -> None:
     assert entities_with_missed_retry(cluster.state, cluster.now) == []
@@ -406,7 +405,6 @@ def test_no_schedulable_entity_misses_its_retry_in_random_cluster(cluster: Memor
 # The indexes
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=8), st.lists(st.integers(-3, 90), min_size=1, max_size=12))
 def test_indexed_first_due_matches_linear_search_at_any_time(
     cluster: MemoryCluster, seconds: list[int]
@@ -417,7 +415,6 @@ def test_indexed_first_due_matches_linear_search_at_any_time(
         assert queue.next_entity_to_try(now) is queue._next_entity_by_search(now)
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_next_due_is_earliest_time_at_which_an_entity_can_be_attempted(cluster: MemoryCluster) -> None:
     queue = copy_state(cluster.state).queue

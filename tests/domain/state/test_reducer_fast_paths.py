@@ -86,7 +86,6 @@ def change_externally(cluster: MemoryCluster, random: Random) -> None:
             cluster.append(PodGroupDeleted(key=group.key, uid=group.uid))
 
 
-@pytest.mark.slow
 @given(memory_clusters(min_size=10), st.randoms(use_true_random=False))
 def test_fold_gives_same_state_with_and_without_fast_paths(cluster: MemoryCluster, random: Random) -> None:
     change_externally(cluster, random)

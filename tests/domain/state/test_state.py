@@ -24,7 +24,6 @@ from support.objects.memory_clusters import MemoryCluster
 from support.objects.strategies import default_clusters, logs
 
 
-@pytest.mark.slow
 @given(logs(min_size=8), st.data())
 def test_resuming_from_snapshot_gives_same_state_as_folding_whole_log(
     log: list[Event], data: st.DataObject
@@ -34,7 +33,6 @@ def test_resuming_from_snapshot_gives_same_state_as_folding_whole_log(
     assert encode_state(fold(restored, log[cut:])) == encode_state(fold(State(), log))
 
 
-@pytest.mark.slow
 @given(logs(min_size=8), st.data())
 def test_folding_log_in_arbitrary_batches_gives_same_state(log: list[Event], data: st.DataObject) -> None:
     state = State()
@@ -46,7 +44,6 @@ def test_folding_log_in_arbitrary_batches_gives_same_state(log: list[Event], dat
     assert encode_state(state) == encode_state(fold(State(), log))
 
 
-@pytest.mark.slow
 @given(logs(min_size=5, max_size=15))
 def test_apply_matches_fold_without_mutating_the_input_state(log: list[Event]) -> None:
     states = [State()]
@@ -57,7 +54,6 @@ def test_apply_matches_fold_without_mutating_the_input_state(log: list[Event]) -
     assert encode_state(states[-1]) == encode_state(fold(State(), log))
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=8), st.integers(0, 100))
 def test_state_restored_from_snapshot_gives_same_scheduling_decision(
     cluster: MemoryCluster, seconds: int
@@ -67,7 +63,6 @@ def test_state_restored_from_snapshot_gives_same_scheduling_decision(
     assert decide(restored, now) == decide(cluster.state, now)
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_state_restored_from_snapshot_has_same_derived_indexes(cluster: MemoryCluster) -> None:
     """A snapshot is counted in bulk, a log Pod by Pod."""
@@ -96,7 +91,6 @@ def test_decide_is_deterministic_and_does_not_mutate_state(cluster: MemoryCluste
     assert decide(cluster.state, cluster.now) == first
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_incremental_member_and_node_indexes_match_recount_of_pods(cluster: MemoryCluster) -> None:
     state = cluster.state
@@ -125,7 +119,6 @@ def test_incremental_member_and_node_indexes_match_recount_of_pods(cluster: Memo
     assert state.absent.keys() == {each.node for each in running} - state.node_records.keys()
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=8))
 def test_queue_has_entries_for_exactly_the_pending_pods_and_groups(cluster: MemoryCluster) -> None:
     state = cluster.state
@@ -138,7 +131,6 @@ def test_queue_has_entries_for_exactly_the_pending_pods_and_groups(cluster: Memo
         assert (lane is None) is (state.stage_of(each) is not PodStage.PENDING)
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=8), st.randoms(use_true_random=False))
 def test_events_applied_to_state_copy_leave_original_unchanged(
     cluster: MemoryCluster, random: Random

@@ -72,7 +72,6 @@ def test_volume_node_affinity_index_matches_check_of_each_affinity(affinities: l
 places = st.sampled_from(["", "a", "b", "a1", "b2"])
 
 
-@pytest.mark.slow
 @given(
     free=st.lists(places, max_size=3),
     bound=places,

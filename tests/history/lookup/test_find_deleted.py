@@ -123,7 +123,6 @@ def test_why_of_deleted_job_gives_the_reason_from_before_its_deletion(record: Ad
         assert headline_of(answer).state == "is Deleted, and could not start"
 
 
-@pytest.mark.slow
 def test_why_explains_deleted_pod_after_log_is_pruned_before_deletion(record: Advising) -> None:
     *earlier, _ = record.cluster.log.history("Pod/default/etl-a")
     for stored in earlier:

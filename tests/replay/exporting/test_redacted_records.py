@@ -46,7 +46,7 @@ def _check_prunes(cluster: Cluster, *, step: int) -> None:
             assert replay(StoredLog(shared.log)).same
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=7, ci_one_in=3)
 @pytest.mark.parametrize(
     "path", [*NATIVE, *sorted(FOREIGN.glob("*/*.jsonl*"))][::8], ids=lambda path: path.stem
 )

@@ -166,7 +166,7 @@ def test_job_moves_to_other_nodes_after_a_node_refuses_its_pod_once(cluster_of, 
     assert [each.node for each in cluster.told(ev.NodeRefused)] == ["n0"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("fault", REFUSING)
 def test_job_retries_only_node_with_backoff_and_starts_after_its_repair(cluster_of, fault):
     cluster = cluster_of(1)
@@ -180,7 +180,6 @@ def test_job_retries_only_node_with_backoff_and_starts_after_its_repair(cluster_
     assert cluster.world.state.gpu.setbacks.refusals == {}
 
 
-@pytest.mark.slow
 def test_replacement_pods_back_off_from_refusing_node_without_controller_backoff(cluster_of):
     cluster = cluster_of(1)
     cluster.kubelets.break_node("n0", Fault.REJECTS)
@@ -209,7 +208,6 @@ def test_cordon_and_uncordon_end_the_avoidance_of_a_repaired_node(cluster_of, fa
     assert len(cluster.nodes_of(train)) == size
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fault", [Fault.REJECTS, Fault.DENIED_LATE])
 def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cluster_of, fault):
     cluster = cluster_of(2)
@@ -220,7 +218,6 @@ def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cl
     assert cluster.jobs.completed == 1
 
 
-@pytest.mark.slow
 def test_a_new_job_is_refused_only_once_by_a_node_that_its_namespace_skips(cluster_of):
     cluster = cluster_of(2)
     cluster.submit("red/running")
@@ -234,7 +231,6 @@ def test_a_new_job_is_refused_only_once_by_a_node_that_its_namespace_skips(clust
     assert (refused["red/second"], refused["blue/other"] > 1) == (1, True)
 
 
-@pytest.mark.slow
 def test_job_retains_its_queue_position_after_a_refused_binding(cluster_of):
     cluster = cluster_of(2)
     cluster.submit("red/running", work=HOUR)
@@ -257,7 +253,6 @@ def test_gang_that_holds_nodes_does_not_retry_the_refusing_node(cluster_of):
     assert cluster.times_of(ev.NodeRefused)[-1] < cluster.times_of(ev.NodesHeld)[-1]
 
 
-@pytest.mark.slow
 def test_a_preemptor_waits_for_its_victims_and_does_not_return_to_the_refusing_node(cluster_of):
     cluster = cluster_of(3)
     cluster.submit("blue/quick", grace_s=5)
@@ -300,7 +295,6 @@ def reject_three_jobs(cluster, teams):
     assert len(cluster.told(ev.NodeRefused)) == 3
 
 
-@pytest.mark.slow
 def test_node_with_device_errors_is_avoided_with_exponential_backoff(cluster_of):
     cluster = cluster_of(2)
     reject_three_jobs(cluster, ["red", "green", "red"])
@@ -325,7 +319,6 @@ def test_the_device_errors_of_one_tenant_close_a_node_only_to_that_tenant(cluste
 # An eviction must pay.
 
 
-@pytest.mark.slow
 def test_the_pauses_of_a_preemptor_double_while_another_scheduler_refills_its_node(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)
@@ -351,7 +344,7 @@ def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, siz
     assert len(cluster.nodes_of(urgent)) == size
 
 
-@pytest.mark.slow(ci_one_in=6)
+@pytest.mark.slow(one_in=6, ci_one_in=6)
 @pytest.mark.parametrize("seconds", [10, 25, 40, 55, 70, 600])
 def test_temporary_binding_denial_on_all_nodes_causes_no_extra_eviction(cluster_of, seconds):
     cluster = cluster_of(6)
@@ -366,7 +359,6 @@ def test_temporary_binding_denial_on_all_nodes_causes_no_extra_eviction(cluster_
     assert cluster.nodes_of(small) == ["n4"]
 
 
-@pytest.mark.slow
 def test_paused_preemptor_does_not_evict_the_victim_of_another_preemptor(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)
@@ -377,7 +369,6 @@ def test_paused_preemptor_does_not_evict_the_victim_of_another_preemptor(cluster
     assert cluster.safety.evictions == len(cluster.told(ev.PodEvicted)) == evictions + 1
 
 
-@pytest.mark.slow
 def test_ungrouped_pods_of_one_job_share_their_preemption_pauses(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)
@@ -386,7 +377,6 @@ def test_ungrouped_pods_of_one_job_share_their_preemption_pauses(cluster_of):
     assert cluster.safety.evictions == 6
 
 
-@pytest.mark.slow
 def test_after_its_pause_a_preemptor_tries_the_refilled_node_last(cluster_of):
     cluster = cluster_of(2, evicts_others=True)
     cluster.submit("blue/old")

@@ -35,7 +35,6 @@ def test_judge_flags_nodes_kept_idle_over_an_hour_for_evicted_gang(cluster_of, m
         cluster.run(60)
 
 
-@pytest.mark.slow
 def test_judge_flags_crash_looping_gang_keeping_nodes_over_an_hour(cluster_of, monkeypatch):
     monkeypatch.setattr(job_records, "PROPER_RUN_US", 0)
     cluster = cluster_of(2).submit("red/broken", 2, crashes_after=MINUTE).submit("blue/small", gpus=1)

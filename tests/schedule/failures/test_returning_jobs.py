@@ -97,14 +97,12 @@ def test_gang_keeps_its_other_nodes_while_one_is_drained_or_deleted(cluster, is_
     assert (runs(cluster, cluster.train), runs(cluster, cluster.small)) == (True, False)
 
 
-@pytest.mark.slow
 def test_an_evicted_gang_returns_when_its_preemptor_has_ended(cluster):
     cluster.submit("green/urgent", priority=100, work=10 * MINUTE)
     cluster.run(11 * MINUTE)
     assert (cluster.jobs.completed, runs(cluster, cluster.train)) == (1, True)
 
 
-@pytest.mark.slow
 def test_an_endless_preemptor_idles_the_other_nodes_for_an_hour_at_most(cluster):
     cluster.submit("green/endless", gpus=1, priority=100, work=100 * DAY)
     cluster.run(59 * MINUTE)
@@ -114,7 +112,6 @@ def test_an_endless_preemptor_idles_the_other_nodes_for_an_hour_at_most(cluster)
     assert "its nodes are no longer kept" in summaries(cluster, cluster.train)
 
 
-@pytest.mark.slow
 def test_a_gang_that_always_crashes_loses_its_place_after_an_hour(cluster):
     began = cluster.objects.now
     while not runs(cluster, cluster.small):
@@ -150,7 +147,6 @@ def test_an_evicted_pod_goes_first_in_its_namespace_but_passes_no_other_team(clu
     assert [runs(cluster, each) for each in (victim, peer)] == [True, False]
 
 
-@pytest.mark.slow
 def test_an_evicted_gang_does_not_take_the_nodes_that_another_gang_holds(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_after_us=HOUR, hold_factor_millionths=0)
     train = cluster.submit("red/train", 2)
@@ -161,7 +157,7 @@ def test_an_evicted_gang_does_not_take_the_nodes_that_another_gang_holds(cluster
     assert (runs(cluster, holder), runs(cluster, train)) == (True, False)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("size", [1, 2], ids=["a Pod", "a gang"])
 def test_preemptor_rejected_by_kubelet_backs_off_between_evictions(cluster_of, size):  # noqa: F811
     cluster = cluster_of(size)
@@ -175,7 +171,6 @@ def test_preemptor_rejected_by_kubelet_backs_off_between_evictions(cluster_of, s
     assert len(set(cluster.times_of(ev.PodEvicted))) <= 12
 
 
-@pytest.mark.slow
 def test_crash_looping_gang_loses_nodes_despite_long_lost_member_timeout(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_for_lost_member_us=20 * MINUTE)
     cluster.submit("red/broken", 2, crashes_after=5 * SECOND)
@@ -184,7 +179,6 @@ def test_crash_looping_gang_loses_nodes_despite_long_lost_member_timeout(cluster
     assert runs(cluster, small)
 
 
-@pytest.mark.slow
 def test_gang_evicted_again_soon_after_restart_retains_its_wait_time(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     train = cluster.submit("red/train", 2, work=9 * DAY, grace_s=5)
@@ -206,7 +200,6 @@ def test_evicted_gang_gets_a_node_hold_after_its_kept_capacity_expires(cluster_o
     assert list(cluster.world.state.gpu.holds) == ["PodGroup/red/train"]
 
 
-@pytest.mark.slow
 def test_refused_binding_does_not_release_capacity_kept_for_crashed_gang(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     train = cluster.submit("red/train", 2)
@@ -220,7 +213,6 @@ def test_refused_binding_does_not_release_capacity_kept_for_crashed_gang(cluster
     assert not runs(cluster, small)
 
 
-@pytest.mark.slow
 def test_replacement_pod_stays_first_in_queue_after_refused_binding(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     cluster.submit("blue/short", work=HOUR)
@@ -255,7 +247,6 @@ def test_an_evicted_gang_keeps_its_nodes_although_it_has_pending_pods(cluster_of
     assert not runs(cluster, small)
 
 
-@pytest.mark.slow
 def test_a_gang_keeps_its_old_node_while_its_bindings_to_others_may_fail(cluster_of):  # noqa: F811
     cluster = cluster_of(4)
     first, train = cluster.submit("green/first", 2), cluster.submit("red/train", 2)
@@ -269,7 +260,6 @@ def test_a_gang_keeps_its_old_node_while_its_bindings_to_others_may_fail(cluster
     assert "n3" not in [node for each in others for node in cluster.nodes_of(each)]
 
 
-@pytest.mark.slow
 def test_partially_bound_gang_retains_its_accumulated_wait_time(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     cluster.submit("blue/first", 2, work=5 * HOUR)
@@ -400,7 +390,6 @@ def test_elastic_gang_at_its_minimum_does_not_block_node_hold_of_pod(cluster_of)
     assert [each.entity[:14] for each in cluster.told(ev.NodesHeld)] == ["Pod/blue/later"]
 
 
-@pytest.mark.slow
 def test_binding_failure_long_after_crash_preserves_gang_queue_timestamp(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_for_lost_member_us=None)
     cluster.submit("blue/first", 2, work=5 * HOUR)
@@ -481,7 +470,6 @@ def test_why_names_lost_pods_of_gang_and_advises_waiting_for_job_backoff(cluster
     assert [each.change for each in told.would_help] == ["wait for the backoff of the Job controller"]
 
 
-@pytest.mark.slow
 def test_why_finds_remedy_while_another_gang_keeps_nodes_without_pods(cluster):
     cluster.kubelets.add_node("n5")
     huge = cluster.submit("green/huge", 7)

@@ -90,7 +90,6 @@ def test_an_intermediate_authority_can_be_trusted_alone(authority: trustme.CA, t
         )
 
 
-@pytest.mark.slow
 def test_tls_server_name_overrides_the_host_name_that_is_verified(
     authority: trustme.CA, tmp_path: Path
 ) -> None:

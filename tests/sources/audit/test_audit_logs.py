@@ -155,7 +155,6 @@ def imported(store: Store, name: str, path: Path) -> Cluster:
     return cluster
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("path", [path for path in (*LOGS, *CLOUDS) if path not in GKE], ids=_name)
 def test_history_and_why_agree_between_audit_log_and_watch(sqlite_store: Store, path: Path) -> None:
     """In the same order but for bindings of one gang, which are made at once. One change has no request of
@@ -179,7 +178,6 @@ def test_history_and_why_agree_between_audit_log_and_watch(sqlite_store: Store, 
         assert why(by_log, kind, key).summary == why(by_watch, kind, key).summary
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("second", [10, 11, 15, 21])
 def test_why_at_past_times_agrees_between_audit_log_and_watch(sqlite_store: Store, second: int) -> None:
     path = FOLDER / "managed" / "gang-lacks-gpus.audit.jsonl"

@@ -100,7 +100,6 @@ def test_cross_host_downgrading_looping_or_invalid_redirects_are_refused(
     assert server.requests == tls_server.asked("/b") == []
 
 
-@pytest.mark.slow
 def test_concurrent_threads_reuse_a_bounded_connection_pool(tls_server: ScriptedApiServer) -> None:
     together = Barrier(16, timeout=30)
 

@@ -61,7 +61,6 @@ def test_replacement_may_join_before_the_deletion(ask):
     assert blamed(ask(*POOL, node("n3", NOON), deleted(node("n2")), pods=4)) == []
 
 
-@pytest.mark.slow
 def test_node_of_another_pool_is_no_replacement(ask):
     answer = ask(*POOL, deleted(node("n2")), node("n3", NOON, pool="serving"))
     assert blamed(answer) == ["node n2 was deleted"]
@@ -72,20 +71,17 @@ def test_node_that_an_autoscaler_removed_is_not_missing(ask):
     assert blamed(ask(*POOL, drained, deleted(drained))) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("owner", ["DaemonSet", "Node"])
 def test_deleted_node_would_carry_its_daemon_sets_and_static_pods(ask, owner):
     daemons = [running_pod(owner, "agent", name, {"cpu": "2"}) for name in ("n0", "n1")]
     assert blamed(ask(*POOL, *daemons, deleted(node("n2")), pods=1, cpu=96)) == []
 
 
-@pytest.mark.slow
 def test_helpful_label_stays_although_a_taint_hides_its_worth(ask):
     versions = node("n2", pool="spare"), node("n2", taint="demo", pool="spare"), node("n2", taint="demo")
     assert blamed(ask(*POOL[:2], *versions)) == ["node n2 got the taint demo:NoSchedule"]
 
 
-@pytest.mark.slow
 def test_raised_quota_stays(ask):
     answer = ask(*POOL, quota(8), node("n2", pool="serving"), quota(24))
     assert blamed(answer) == ["node n2 went from pool=train to pool=serving"]
@@ -96,7 +92,6 @@ def test_giving_back_a_part_of_a_quota_is_not_blamed(ask):
     assert [(change.before, change.after) for change in answer.changes] == [("24", "8")]
 
 
-@pytest.mark.slow
 def test_spread_that_fails_for_a_lost_label_does_not_name_the_skew(ask):
     spread = {"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
     versions = node("other", pool="serving", rack="a"), node("n0", rack="a"), node("n0")
@@ -127,7 +122,6 @@ def test_label_that_would_misdescribe_a_node_does_not_lead(ask):
     assert all(each.level == 2 for each in answer.would_help if each.kind == "labelNodes")
 
 
-@pytest.mark.slow
 def test_broken_node_gets_no_command(ask):
     first = ask(*POOL, node("n2", taint="gpu-failure")).would_help[0]
     assert first.change.startswith("repair node n2")
@@ -147,7 +141,6 @@ def test_search_that_is_cut_short_says_so(ask, monkeypatch):
     assert answer.changes_limits == ("the search ended before all changes were tested",)
 
 
-@pytest.mark.slow
 def test_relabelled_nodes_that_are_not_needed_are_counted(ask):
     answer = ask(*POOL, *(node(name, pool="serving") for name in ("n0", "n1", "n2")), pods=2)
     assert answer.changes[0].summary == "3 nodes went from pool=train to pool=serving: n[0-2]"
@@ -156,7 +149,6 @@ def test_relabelled_nodes_that_are_not_needed_are_counted(ask):
     assert labelling == [("kubectl label node n1 n2 pool=train --overwrite",)]
 
 
-@pytest.mark.slow
 def test_scaling_a_service_back_comes_before_a_smaller_job(ask):
     old = running_pod("StatefulSet", "chat", "n0", {"cpu": "1"})
     new = created(running_pod("StatefulSet", "chat", "n1", {"cpu": "95"}), NOON)
@@ -176,7 +168,7 @@ def rollouts(*cpus):
             yield deleted(pod)
 
 
-@pytest.mark.slow(ci_one_in=11)
+@pytest.mark.slow(one_in=30, ci_one_in=11)
 @pytest.mark.parametrize("cpus", [(*each, 9) for each in product((1, 5, 7), repeat=3)], ids=str)
 def test_daemon_set_goes_back_to_its_last_size_that_leaves_room(ask, cpus):
     answer = ask(*POOL, *rollouts(*cpus), cpu=90, made=3)
@@ -190,7 +182,6 @@ def test_daemon_set_goes_back_to_its_last_size_that_leaves_room(ask, cpus):
         assert not first.commands
 
 
-@pytest.mark.slow
 def test_tenant_learns_neither_name_nor_size_of_larger_pods(ask):
     versions = list(rollouts("1111m", "7777m"))
     for each in versions:
@@ -206,25 +197,21 @@ def with_amount(manifest, resource, amount):
     return manifest
 
 
-@pytest.mark.slow
 def test_node_that_joined_with_a_taint_is_no_replacement(ask):
     answer = ask(*POOL, node("n3", NOON, taint="demo"), deleted(node("n2")))
     assert blamed(answer) == ["node n2 was deleted"]
     assert answer.changes[0].summary.endswith("; its replacement has the taint demo:NoSchedule")
 
 
-@pytest.mark.slow
 def test_replacement_that_was_tainted_later_is_blamed_itself(ask):
     answer = ask(*POOL, node("n3", NOON), node("n3", NOON, taint="demo"), deleted(node("n2")))
     assert blamed(answer) == ["node n3 got the taint demo:NoSchedule"]
 
 
-@pytest.mark.slow
 def test_larger_node_is_a_replacement(ask):
     assert blamed(ask(*POOL, deleted(node("n2")), with_amount(node("n3", NOON), GPU, "16"), pods=5)) == []
 
 
-@pytest.mark.slow
 def test_node_that_is_too_small_beside_its_daemon_sets_is_no_replacement(ask):
     smaller = with_amount(node("n3", NOON), "cpu", "91")
     agent = running_pod("DaemonSet", "agent", "n3", {"cpu": "2"})
@@ -282,7 +269,6 @@ def test_label_that_reports_a_fact_is_not_set_back(ask, placement, labels, pods,
     assert not any("labelNodes" in each.kind for each in answer.would_help)
 
 
-@pytest.mark.slow
 def test_flavor_selects_the_new_value(tmp_path):
     watched = json.loads(json.dumps(recorded("kueue/admitted-but-no-room")).replace("accelerator", DRIVER))
     watched = watched[:39]  # until the second node has joined

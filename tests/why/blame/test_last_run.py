@@ -285,7 +285,6 @@ def test_recorded_prefix_needs_no_separator_and_is_no_edit(tmp_path):
         assert change.position < case.job.pods[0].arrival
 
 
-@pytest.mark.slow
 def test_redacted_log_keeps_the_runs_of_a_prefix_together(tmp_path, capsys, monkeypatch):
     ganger = Ganger(capsys, monkeypatch)
     watched = [*NODES, *past_run(named(RUNS["Job"](2), "secret-bcdfg", "secret-"))]

@@ -10,8 +10,6 @@ from support.paths import DATA
 from support.twins.backlog import Backlog, node, sample
 from support.twins.record import write_record
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def kueue_week():
@@ -25,6 +23,7 @@ def ask(backlog, store):
     return answer
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("job", "second", "position", "remedy"),
     [
@@ -159,7 +158,6 @@ def test_blame_of_a_deactivated_job(sqlite_store, reason, is_cordon_first, is_bl
     assert bool(ask(backlog, sqlite_store).changes) == is_blamed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("job", "position"), [("nlp/score-hx58m", 1164), ("vision/audit", 1711)])
 def test_later_repairs_of_its_queue_do_not_hide_the_change_that_stopped_a_job(kueue_week, job, position):
     answer = kueue_week.why(f"job/{job}", deadline=1000)

@@ -54,7 +54,6 @@ def changed_lines(record):
     return change_lines(answer.changes or ())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("field", "values", "blamed", "words"),
     [
@@ -79,7 +78,6 @@ def test_only_a_recovery_dates_a_change_anew(sqlite_store, field, values, blamed
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("verb", ["drained", "cordoned"])
 def test_job_hears_of_the_whole_pool_and_of_a_drain_only_with_an_eviction(sqlite_store, verb):
     running = pod("running", node="n1") | {"status": {"phase": "Running"}}
@@ -101,7 +99,6 @@ def test_job_hears_of_the_whole_pool_and_of_a_drain_only_with_an_eviction(sqlite
     )
 
 
-@pytest.mark.slow
 def test_blamed_label_is_named_among_many(sqlite_store):
     record = ChangingCluster(sqlite_store, machine(a="1", b="1", c="1"))
     record.put(machine(a="2", b="2", c="2", team="y"))

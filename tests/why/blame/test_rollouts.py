@@ -79,7 +79,6 @@ def test_rollout_is_blamed_if_the_job_fits_beside_the_old_pods(sqlite_store, pod
     assert [each.position for each in answer.changes or ()] == [positions[index] for index in guilty]
 
 
-@pytest.mark.slow
 def test_tenant_learns_nothing_about_a_foreign_rollout(sqlite_store):
     record, _ = record_of(sqlite_store, replica("v1", "n2"), replica("v2", **ON_N1))
 
@@ -88,7 +87,6 @@ def test_tenant_learns_nothing_about_a_foreign_rollout(sqlite_store):
     assert not any(word in repr(answer) for word in ("shop", "web", "app:v"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("replicas", "is_blamed"), [(1, True), (2, False)])
 def test_unfinished_rollout_is_blamed_only_for_its_surplus_pods(sqlite_store, replicas, is_blamed):
     old = [replica("v1", "n2"), replica("v1", suffix="b")][:replicas]
@@ -104,7 +102,6 @@ def test_unfinished_rollout_is_blamed_only_for_its_surplus_pods(sqlite_store, re
     assert [each.proved for each in undoings] == [True] * is_blamed
 
 
-@pytest.mark.slow
 def test_surge_pod_of_a_daemon_set_goes_with_its_rollout(sqlite_store):
     old, new = replica("v1"), replica("v2")
     for each in old, new:

@@ -151,7 +151,7 @@ def test_new_image_is_named_in_each_view_and_is_no_harm(runs):
     assert (answer.untested_operations, one.operations[0].tested) == (1, False)
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=20, ci_one_in=3)
 @pytest.mark.parametrize("steps", [*permutations(["v1", "webhook", "other"]), ("webhook",)], ids="-".join)
 @pytest.mark.parametrize("image", ["v1", "v2"])
 def test_webhook_is_harm_only_if_nothing_else_differs_from_the_last_good_run(runs, steps, image):
@@ -186,7 +186,6 @@ def test_cron_job_whose_next_job_is_refused_is_compared_with_its_last_job(runs):
     assert list_changes(runs.recorded()).any_hurt
 
 
-@pytest.mark.slow
 def test_pages_mark_what_was_not_tested(runs, sqlite_path, tmp_path):
     runs.run_well("v1")
     runs.add_webhook()
@@ -253,7 +252,6 @@ def test_kinds_that_the_record_lacks_are_named(runs):
     assert "the record lacks ValidatingAdmissionPolicies" in runs.why().changes_limits[-1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [
@@ -283,7 +281,6 @@ def test_check_that_has_deactivated_the_workload_is_named(runs, words):
     assert list_changes(runs.recorded()).any_hurt
 
 
-@pytest.mark.slow
 def test_edit_after_the_first_refusal_is_not_named(runs):
     runs.run_well("v1")
     webhook = runs.add_webhook()
@@ -296,7 +293,6 @@ def test_edit_after_the_first_refusal_is_not_named(runs):
     assert (len(creation.hurt), len(edit.hurt)) == (1, 0)
 
 
-@pytest.mark.slow
 def test_refusal_does_not_hide_a_cordon_that_would_stop_the_job_next(runs):
     runs.run_well("v1")
     for node in runs.nodes.values():

@@ -10,8 +10,6 @@ from ganger.why.question import search_budget, why_job
 from support.suite.rounds import SIZE
 from support.twins.backlog import Backlog, node, sample
 
-pytestmark = pytest.mark.slow
-
 only_in_full = pytest.mark.skipif(SIZE != "full", reason="a further round, for `make test-all`")
 
 CORDONED = node(6, unschedulable=True)
@@ -35,6 +33,7 @@ def blamed(cluster, name):
     return [change.text for change in answer.changes or ()]
 
 
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("topics", "objects", "change", "running"),
     [

@@ -39,7 +39,6 @@ def cluster(tmp_path):
         yield cluster
 
 
-@pytest.mark.slow
 def test_job_list_has_the_same_findings_as_why_for_each_job(cluster):
     jobs = unstarted_jobs(cluster, copy_state(cluster.state), cluster.state.at, None)
     assert len(jobs) == 9
@@ -69,7 +68,6 @@ def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
     assert jobs.lacks[0].startswith("5 jobs that may wait were not checked in time, and are not listed")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("strategy", ["BestEffortFIFO", "StrictFIFO"])
 @pytest.mark.parametrize("has_free_quota", [False, True])
 def test_listing_many_kueue_jobs_builds_quota_tree_and_cycles_once_for_each_state(

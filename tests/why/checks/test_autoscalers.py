@@ -76,7 +76,6 @@ def test_the_autoscalers_answer_is_the_cause_and_its_cure_is_first(ganger, name)
     assert not re.search(r"add (a|\d+) nodes?|device plugin", " ".join((cause, first, *others)))
 
 
-@pytest.mark.slow
 def test_without_an_answer_of_the_autoscaler_the_outlook_is_unknown(ganger):
     for without in (is_of_karpenter, lambda each: is_of_karpenter(each) or each["kind"] == "NodePool"):
         dump = dump_of("pool-taint", without)
@@ -118,7 +117,6 @@ def test_eviction_by_a_scale_down_of_cluster_autoscaler_gets_its_annotation(gang
     assert 'safe-to-evict: "false"' in why(ganger, dump)[2][0]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "code", "said"),
     [
@@ -143,7 +141,6 @@ def test_whatif_of_the_same_job_agrees(ganger, name, code, said):
     assert (result.code, said in result.unwrapped) == (code, True), result
 
 
-@pytest.mark.slow
 def test_nodes_that_boot_do_not_count_twice_in_the_limit_to_ask_for(ganger):
     dump = dump_of("limit-in-a-gang")
     for each in dump["items"]:
@@ -155,7 +152,6 @@ def test_nodes_that_boot_do_not_count_twice_in_the_limit_to_ask_for(ganger):
     assert "gpu to at least 32 " in " ".join(why(ganger, dump)[2])
 
 
-@pytest.mark.slow
 def test_refusal_of_another_pool_is_not_the_cause_once_the_right_pool_is_repaired(ganger):
     dump = dump_of("pool-taint")
     for pool in (each for each in dump["items"] if each["kind"] == "NodePool"):

@@ -105,7 +105,6 @@ def test_job_behind_a_stalled_job_with_a_deadline_is_not_stuck():
     assert told.outlook != "stuck"
 
 
-@pytest.mark.slow
 def test_stalled_job_is_reported_to_end_at_wait_for_pods_ready_timeout():
     objects = named_case("own-queue-full")
     find(objects, "Pod", "older")["status"] = NO_IMAGE
@@ -141,7 +140,6 @@ def without_job(objects, name):
     return [each for each in objects if each not in gone]
 
 
-@pytest.mark.slow
 def test_ownerless_workload_gets_delete_advice_instead_of_wait():
     objects = without_job(named_case("own-queue-full"), "older")
     assert not any("delete" in each for each in commands(explain(objects, "Job/n02/train")))  # only unsaved
@@ -165,7 +163,6 @@ def test_only_a_list_of_the_jobs_proves_that_an_owner_is_deleted(listed_in, afte
     assert ("kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)) is is_deleted
 
 
-@pytest.mark.slow
 def test_workload_of_a_finished_job_is_reported_as_leftover():
     objects = named_case("own-queue-full")
     find(objects, "Job", "older")["status"] = condition("Complete")
@@ -174,7 +171,6 @@ def test_workload_of_a_finished_job_is_reported_as_leftover():
     assert "Job older has succeeded, but Workload job-older-a1d9d is left over" in told.findings[0].text
 
 
-@pytest.mark.slow
 def test_workload_stuck_on_finalizer_gets_advice_to_check_kueue_controller():
     objects = without_job(named_case("own-queue-full"), "older")
     metadata = find(objects, "Workload", "job-older")["metadata"]
@@ -186,7 +182,6 @@ def test_workload_stuck_on_finalizer_gets_advice_to_check_kueue_controller():
     assert not any("delete workload" in each for each in commands(told))
 
 
-@pytest.mark.slow
 def test_prebuilt_workload_is_reported_ownerless_without_delete_advice():
     objects = without_job(named_case("own-queue-full"), "older")
     metadata = find(objects, "Workload", "job-older")["metadata"]
@@ -197,7 +192,6 @@ def test_prebuilt_workload_is_reported_ownerless_without_delete_advice():
     assert not any("delete" in each for each in commands(told))
 
 
-@pytest.mark.slow
 def test_wait_advice_skips_admitted_job_that_fits_no_node():
     objects = named_case("own-queue-full")
     find(objects, "Pod", "older").update(spec=spec_of({"cpu": "9000"}), status={"phase": "Pending"})
@@ -206,7 +200,6 @@ def test_wait_advice_skips_admitted_job_that_fits_no_node():
     assert waits(told) == ["wait for the end of Job old"]
 
 
-@pytest.mark.slow
 def test_job_is_stuck_behind_strict_fifo_head_that_exceeds_the_quota():
     objects = named_case("strict-head-of-line")
     assert explain(objects, "Job/n07/train").outlook == "waiting"

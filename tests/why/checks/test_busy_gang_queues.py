@@ -45,7 +45,6 @@ def proved_remedies(told):
     return {each.kind: each for each in told.would_help if each.proved}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("gangs", "words"),
     [
@@ -65,7 +64,6 @@ def test_remedies_stay_untested_when_volcano_queues_were_not_read():
     assert {(each.proved, each.remains) for each in told.would_help} == {(False, "")}
 
 
-@pytest.mark.slow
 def test_add_nodes_remedy_lists_earlier_gang_without_pods_as_competitor():
     gangs = [*gang("old", 64, "Running", nodeName="n"), *gang("first", 64), *gang("train", 64)]
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
@@ -86,7 +84,6 @@ def test_raise_capability_remedy_lists_earlier_gangs_as_competitors():
     assert told.would_help[0].change == "wait: Job first is ahead of it, and needs the same quota"
 
 
-@pytest.mark.slow
 def test_waiting_is_not_advised_behind_enqueued_gang_that_fits_no_node():
     gangs = [*gang("old", 8, "Inqueue", nodeSelector={"pool": "none"}), *gang("train", 2)]
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)

@@ -48,7 +48,6 @@ def words(phrase):
     return Audience("lab").render(phrase)
 
 
-@pytest.mark.slow
 def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
     main, *others = remedied_findings(saved("ray-head-no-room"), "RayJob/lab/embed")
     assert "deadlock with RayJob rank: it uses 16 cpu, and needs room for its head Pod" in words(
@@ -60,7 +59,6 @@ def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
     assert lack in [words(each.summary) for each in others]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("part", ["Pod/lab/embed-c7-head-h4x9z", "RayCluster/lab/embed-c7"])
 def test_pod_or_child_of_deadlocked_job_gets_deadlock_as_main_cause(part):
     found = remedied_findings(saved("ray-head-no-room"), part)
@@ -92,7 +90,6 @@ HALF = ["Running", "Running", "Pending"]
 PARALLEL = {"podManagementPolicy": "Parallel"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("resource", "fields", "is_deadlock"),
     [
@@ -156,7 +153,6 @@ def test_half_created_jobs_sharing_resource_quota_are_in_deadlock(kind, sizes, h
         assert (len(first.subjects), first.proved, first.stops_no_work) == (victims, True, True)
 
 
-@pytest.mark.slow
 def test_borrowed_cpu_that_prevents_reclaim_is_named_with_quota_remedy():
     main = remedied_findings(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr")[0]
     assert "must borrow cpu: it needs 16 cpu, and the nominalQuota is 8" in words(main.sentence)
@@ -177,7 +173,6 @@ def test_impossible_required_topology_gets_preferred_topology_remedy(quota):
     assert main.remedies[0].proved is (quota == "100")
 
 
-@pytest.mark.slow
 def test_topology_occupied_by_other_jobs_is_not_marked_never_fitting():
     objects = saved("kueue-one-host-required")
     holder = next(each for each in objects if each["kind"] == "Pod" and "evals" in each["metadata"]["name"])
@@ -192,7 +187,6 @@ def test_suspended_child_job_is_main_cause_with_proved_resume_remedy():
     assert (told.would_help[0].change, told.would_help[0].proved) == ("resume Job embed", True)
 
 
-@pytest.mark.slow
 def test_dropping_device_selector_of_dra_claim_is_a_proved_remedy(tmp_path, capsys, monkeypatch):
     ganger = Ganger(capsys, monkeypatch)
     (dump := tmp_path / "cluster.json").write_text(json.dumps({"kind": "List", **CASES["dra-mig-profile"]}))

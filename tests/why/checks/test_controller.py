@@ -199,7 +199,6 @@ def test_why_route_finds_a_job_only_in_the_requested_namespace(store, tmp_path):
     assert (code, "team" in message) == (404, False)
 
 
-@pytest.mark.slow
 def test_why_with_server_flag_explains_job_and_exits_2_for_unknown_job(tmp_path, capsys):
     pods = [owned(build.pod(name, gpu=8), batch_job(name)) for name in ("first", "second")]
     with serving(tmp_path) as server:

@@ -110,7 +110,6 @@ def run_on(capsys, monkeypatch, tmp_path):
     return run
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("arrange", [alone, in_cohort, as_victim, beside_live_job])
 def test_job_behind_overdue_eviction_is_stuck_and_names_the_holder(arrange):
     told = answer(arrange(report(EVICTED)), FINETUNE, forks=20)
@@ -129,7 +128,6 @@ def test_eviction_under_way_is_a_turn(arrange, job):
     assert DELETE_HOLDER not in commands(told)
 
 
-@pytest.mark.slow
 def test_job_waits_only_for_the_live_holder():
     told = answer(beside_live_job(report(EVICTED), quota="40"), FINETUNE, forks=20)
     assert told.outlook == "waiting"
@@ -139,7 +137,6 @@ def test_job_waits_only_for_the_live_holder():
     assert DELETE_HOLDER in commands(told, proved=True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "section", "fields"),
     [
@@ -160,7 +157,6 @@ def test_harmful_deletion_is_not_suggested(name, section, fields):
     assert not any("delete" in each for each in commands(told))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("arrange", [alone, as_victim])
 def test_tenant_does_not_learn_the_name_of_the_holder(arrange):
     objects = arrange(report(EVICTED))
@@ -179,7 +175,6 @@ def test_tenant_does_not_learn_the_name_of_the_holder(arrange):
     assert "pretrain" not in shown
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("has_timeout", "outlook"), [(False, "stuck"), (True, "unknown")])
 def test_job_behind_failed_group_names_the_holder(has_timeout, outlook):
     objects = report(FAILED)
@@ -211,7 +206,6 @@ def test_listings_name_the_holders(run_on):
     assert run_on(report(EVICTED), "why", "-A")[1].count(" stuck ") == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("arrange", "expected"), [(alone, 1), (as_victim, 1), (just_evicted, 0)])
 def test_whatif_expects_only_the_quota_of_a_fresh_eviction(run_on, tmp_path, arrange, expected):
     objects = arrange(report(EVICTED))

@@ -24,7 +24,6 @@ def pod_requesting(name, scheduler="ganger"):
     return made
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", [IMPLICIT, "nvidia.com/gpu"])
 def test_device_class_resource_is_the_cause_even_if_no_device_is_free(sqlite_store, name):
     world = StagedFailures(EventLog(sqlite_store, "real"), 0).world

@@ -217,7 +217,6 @@ def test_kai_subgroup_with_minimum_zero_does_not_block_its_gang():
     assert "1 Pod fits on n1" in answer(found, "CompositePodGroup/default/train").finding
 
 
-@pytest.mark.slow
 def test_gang_fits_across_hyper_nodes_only_if_higher_tier_is_allowed():
     found = saved("volcano-topology")
     members = [{"type": "HyperNode", "selector": {"exactMatch": {"name": name}}} for name in ("r0", "r1")]
@@ -228,7 +227,6 @@ def test_gang_fits_across_hyper_nodes_only_if_higher_tier_is_allowed():
     assert (codes(told)[0][1], told.not_judged) == ("waits", ())
 
 
-@pytest.mark.slow
 def test_adding_a_node_outside_the_hyper_nodes_is_not_marked_tested():
     found = [each for each in saved("volcano-topology") if each["metadata"]["name"] not in ("n2", "n4")]
     assert not any(each.proved for each in answer(found, TRAIN, forks=30).would_help if "add" in each.change)
@@ -249,7 +247,6 @@ def test_unread_topology_objects_are_reported_as_not_modelled(name, without, unr
     ]
 
 
-@pytest.mark.slow
 def test_gpu_fraction_is_not_modelled_unless_no_shared_gpu_has_room():
     found = saved("kai-gpu-fraction")
     sharing = named(found, "dns")
@@ -262,7 +259,6 @@ def test_gpu_fraction_is_not_modelled_unless_no_shared_gpu_has_room():
     assert "No shared GPU has room" in answer(found, TRAIN).finding
 
 
-@pytest.mark.slow
 def test_gpu_fraction_job_is_advised_only_to_wait_or_add_nodes():
     objects = saved("kai-gpu-fraction")
     assert [each.kind for each in answer(objects, TRAIN, forks=50).would_help] == ["addNodes"]

@@ -18,7 +18,6 @@ def remedies(told):
     return [(each.change, each.proved) for each in told.would_help if not each.is_not_enough]
 
 
-@pytest.mark.slow
 def test_missing_workload_is_created_with_all_its_gangs():
     told = answer([NODE, *MESH], "Pod/default/mesh-0", forks=50)
     assert "Workload default/mesh (scheduling.k8s.io/v1alpha1), which does not exist" in told.findings[0].text

@@ -78,7 +78,6 @@ def test_why_all_lists_unready_ray_job_although_its_pods_run(ganger):
     assert "/embed " in ganger("why", "-A", "-f", dump("ray-never-ready")).out
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "words"),
     [("lws-gang-exclusive", "their leader has a node"), ("ray-selected-cluster", "lacks a node for")],
@@ -110,7 +109,6 @@ def test_already_exists_warning_is_ignored_if_jobset_owns_that_job(is_own):
     assert any("already exists" in each for each in quoted) is not is_own
 
 
-@pytest.mark.slow
 def test_an_unknown_warning_is_the_cause_unless_a_pod_is_newer():
     objects, _, subject = editable_case("jobset-quota-of-jobs", "JobSet")
     objects = [each for each in objects if each["kind"] != "ResourceQuota"]
@@ -124,7 +122,6 @@ def test_an_unknown_warning_is_the_cause_unless_a_pod_is_newer():
     assert codes(answer(objects, subject))[0] == ("controller.podsNotMade", "blocks")
 
 
-@pytest.mark.slow
 def test_a_pod_beyond_its_grace_period_blocks_the_restart():
     objects, job, subject = editable_case("jobset-restart-waits-for-terminating", "JobSet")
     next(each for each in objects if each["kind"] == "Node")["metadata"]["creationTimestamp"] = (

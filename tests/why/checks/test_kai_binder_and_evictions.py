@@ -90,7 +90,6 @@ def test_eviction_finding_names_the_action_and_the_preemptor_job(action):
     )
 
 
-@pytest.mark.slow
 def test_eviction_before_the_last_start_is_not_reported():
     objects = saved("was-reclaimed")
     for group in of_kind(objects, "PodGroup"):
@@ -109,7 +108,6 @@ def test_gpu_memory_request_is_checked_against_the_node_label(label, words):
     assert words in text if words else not text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "code", "words"),
     [

@@ -52,7 +52,6 @@ def test_fair_shares_of_two_queues_match_the_upstream_tests_of_kai(
     assert (shares["a"], shares["b"]) == (expected[0] * 1000, expected[1] * 1000)
 
 
-@pytest.mark.slow
 def test_job_above_fair_share_gets_remedies_more_quota_or_fewer_pods():
     told = answer(saved("fair-share"), TRAIN, forks=20)
     assert "fair share of 16 of 32 gpu; with this job it would use 24" in told.findings[0].text
@@ -61,7 +60,6 @@ def test_job_above_fair_share_gets_remedies_more_quota_or_fewer_pods():
     assert any("parallelism of Job train from 3 to 2" in each for each in tested)
 
 
-@pytest.mark.slow
 def test_dra_claimed_gpus_count_against_the_queue_limit():
     told = answer(saved("dra-over-limit"), TRAIN, forks=20)
     assert any("limit of Queue research from 8 to 16" in e.change for e in told.would_help if e.proved)

@@ -47,7 +47,6 @@ def test_preemption_remedy_names_the_job_that_it_preempts():
     assert found.change.endswith("(preempts Job old)")
 
 
-@pytest.mark.slow
 def test_more_quota_is_not_enough_without_nodes_of_the_flavor():
     told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=50)
     raised = next(each for each in told.would_help if each.kind == "raiseQuota")
@@ -114,7 +113,6 @@ def test_admitted_workload_without_a_job_is_reported_as_missing_its_job():
     assert told.admission.outcome == "admitted"
 
 
-@pytest.mark.slow
 def test_the_node_selector_of_a_flavor_is_not_offered_for_removal():
     told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=400)
     assert "addNodes" in {each.kind for each in told.would_help}
@@ -205,7 +203,6 @@ def add_earlier_workload(objects, name, count=None):
     objects.append(own | {"metadata": metadata, "spec": own["spec"] | {"podSets": sets}, "status": status})
 
 
-@pytest.mark.slow
 def test_raise_quota_remedy_does_not_grow_with_the_workloads_ahead():
     def raised(*counts):
         objects = objects_of("own-queue-full")
@@ -241,7 +238,6 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     assert "the best rack" in main.summary
 
 
-@pytest.mark.slow
 def test_excluded_flavors_are_not_named_while_the_selected_flavor_can_serve():
     cluster = BusyCluster(20, waiting=14, kueue=True)
     job = next(each for each in reversed(cluster.waiting) if each.pool == "l4")

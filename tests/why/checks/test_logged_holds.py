@@ -96,7 +96,6 @@ def test_why_shows_start_of_reservation_and_deadline_of_the_blocking_job(stored)
     )
 
 
-@pytest.mark.slow
 def test_why_explains_that_long_jobs_prevent_a_reservation_and_until_when(stored):
     said = (
         "no nodes are reserved for it: the jobs in its way are expected to run too long, "
@@ -138,7 +137,6 @@ def test_diff_and_job_history_show_a_new_node_reservation(stored):
     ]
 
 
-@pytest.mark.slow
 def test_why_cannot_tell_reservations_in_log_of_an_older_ganger_version(tmp_path):
     """In this log `big` held all nodes, and so `late` was refused although there was room."""
     with closing(open_store(unpacked("4db36eea/gpu-simulated", tmp_path), create=False)) as store:

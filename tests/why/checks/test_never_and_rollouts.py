@@ -136,7 +136,6 @@ def strategies(told):
     return [each.change for each in told.would_help if each.proved and each.commands]
 
 
-@pytest.mark.slow
 def test_rollout_blocked_by_resources_of_old_pods_gets_strategy_remedies():
     told = answer(rollout(3), "Deployment/team/train", forks=40)
     assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text
@@ -176,7 +175,6 @@ def test_rollout_is_not_told_to_wait_if_a_new_pod_needs_the_room_of_two_old_pods
     assert not any(each.change.startswith("wait") for each in told.would_help)
 
 
-@pytest.mark.slow
 def test_rollout_blocked_by_quota_of_old_pod_gets_recreate_remedy():
     amounts = {"requests.cpu": "4"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": amounts}, status={"hard": amounts, "used": amounts})

@@ -39,7 +39,6 @@ def test_recorded_cluster_gets_its_true_cause(why, name):
     assert_expected_answer(name, why(objects_of(name)))
 
 
-@pytest.mark.slow
 def test_unread_provisioning_request_may_still_bring_nodes(why):
     answer = why(objects_of("provreq"))
     assert answer.startswith("Job team-ml/train has not started: it needs new nodes")
@@ -163,7 +162,6 @@ def test_later_nodes_end_a_refusal_unless_they_were_on_their_way(why, without, h
     assert ("at its maximum" in why(objects)) is holds
 
 
-@pytest.mark.slow
 def test_remedy_names_the_job_of_the_gang_that_has_the_typo(why):
     answer = why(objects_of("gang-launcher-typo"))
     assert "cannot start: its gang needs Job launcher" in answer
@@ -256,7 +254,7 @@ def test_stale_status_ends_an_event_unless_the_event_is_later(why, name, last_wr
     assert ("check that Cluster Autoscaler runs" in answer) == has_stopped, answer
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize("name", CASES)
 def test_redacted_log_keeps_the_outlook_of_each_job(tmp_path, capsys, monkeypatch, name):
     def outlooks(file):
@@ -313,7 +311,6 @@ def test_unhealthy_cluster_gets_no_nodes(why, reasons, maximum):
     assert "may add" not in answer
 
 
-@pytest.mark.slow
 def test_log_command_names_no_pod_of_a_user(why):
     objects = three_of_four("")
     host = next(each["metadata"]["name"] for each in objects if each["kind"] == "Node")
@@ -323,7 +320,6 @@ def test_log_command_names_no_pod_of_a_user(why):
     assert "notes" not in answer
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("labels", [{}, {"karpenter.sh/nodepool": "gpu"}], ids=["fixed", "in a NodePool"])
 def test_nodes_outside_all_node_pools_can_be_added_by_hand(why, labels):
     objects = three_of_four("")

@@ -58,7 +58,6 @@ def test_gang_fits_now_if_node_was_added_after_scheduler_refused_it():
     assert (told.agrees, told.cause) == (True, None)
 
 
-@pytest.mark.slow
 def test_unadmitted_volcano_gang_without_room_is_blocked_by_resources():
     told = answer(objects("volcano"), TRAIN, forks=200)
     assert codes(told)[:2] == [("scheduling.room", "blocks"), ("queue.notAdmitted", "waits")]
@@ -70,7 +69,6 @@ def test_unadmitted_volcano_gang_without_room_is_blocked_by_resources():
     )
 
 
-@pytest.mark.slow
 def test_the_minimums_of_tasks_lapse_with_a_lower_min_available():
     found = [each for each in objects("volcano") if each["kind"] != "Event"]
     of_kind(found, "PodGroup")[0]["status"]["phase"] = "Inqueue"
@@ -78,7 +76,6 @@ def test_the_minimums_of_tasks_lapse_with_a_lower_min_available():
     assert tested[0].startswith("lower minAvailable of Job train from 3 to 2")
 
 
-@pytest.mark.slow
 def test_short_quota_and_short_room_are_both_reported_quota_first():
     told = answer([each for each in objects("kueue") if each["metadata"]["name"] != "n2"], TRAIN, forks=200)
     assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]
@@ -200,7 +197,6 @@ def test_a_job_that_was_not_read_has_started_if_all_its_pods_run():
     assert {status for _, status in codes(told)} == {"unknown"}
 
 
-@pytest.mark.slow
 def test_deleted_job_lists_cause_of_its_wait_before_its_deletion(tmp_path):
     found = report("fragmented")
     own = [each for each in of_kind(found, "Job", "Pod") if each["metadata"]["name"].startswith("tune")]

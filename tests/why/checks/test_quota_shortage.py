@@ -12,7 +12,7 @@ from support.questions.asking import case_of
 GPU = "nvidia.com/gpu"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("seed", [1, 2, 3, 20])
 def test_kueue_rows_have_the_need_the_room_and_the_holders(seed):
     cluster = BusyCluster(seed, waiting=6, kueue=True)

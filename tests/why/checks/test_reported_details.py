@@ -107,7 +107,6 @@ def test_namespace_selector_mismatch_names_label_and_proves_remedy():
     assert [each.proved for each in told.would_help if "team=vision" in "".join(each.commands)] == [True]
 
 
-@pytest.mark.slow
 def test_max_priority_threshold_is_named_as_cause_with_proved_remedy():
     objects, queues, job = kueue_case("borrower-may-not-preempt")
     for spec in queues:

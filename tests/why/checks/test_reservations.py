@@ -52,7 +52,6 @@ def holding():
     return cluster.submit(job("big", 8, 2)).end("a", "Succeeded").run(13 * 3600)
 
 
-@pytest.mark.slow
 def test_why_names_the_gang_whose_reserved_nodes_block_a_job(ask, sqlite_store):
     cluster = holding().submit(job("small", 1))
     told = ask(cluster, "Pod/small", level=3, budget=SearchBudget(200))
@@ -99,7 +98,6 @@ def test_gang_with_reserved_nodes_is_listed_first_in_the_queue():
     assert [each.entity for each in waiters] == ["PodGroup/default/big", "Pod/default/small"]
 
 
-@pytest.mark.slow
 def test_node_map_marks_reserved_nodes_with_their_gang(ask):
     def mapped(subject):
         (domain,) = build_node_map(cluster.state, ask(cluster, subject)).domains
@@ -138,7 +136,6 @@ def test_future_pod_of_deployment_fits_on_the_capacity_reserved_for_it(sqlite_st
     assert texts(told)["room"].endswith("1 Pod fits on n0")
 
 
-@pytest.mark.slow
 def test_released_gang_is_described_as_released_and_not_as_preempted(ask):
     cluster = GpuCluster(*nodes(2), releaseShortGangAfter="1m").submit(job("g", 8, 2)).end("g-1")
     cluster.submit(job("other", 8, 2)).run(180).submit([pod("g-2", gpu=8, group="g")])
@@ -151,7 +148,6 @@ def test_released_gang_is_described_as_released_and_not_as_preempted(ask):
     assert summarize_event(evicted, "Pod/default/g-0").startswith("released on n0 for PodGroup/default/other")
 
 
-@pytest.mark.slow
 def test_why_counts_uncreated_follower_pods_in_the_demand_of_a_leader(ask):
     cluster = GpuCluster(*nodes(3, per_rack=3)).submit(job("a", 1, node="n0"), job("b", 1, node="n1"))
     followers = [{"leader": "g-0", "count": 2, "topologyKey": "rack"}]
@@ -224,7 +220,6 @@ def test_remedy_for_a_pod_group_being_deleted_is_not_marked_tested(ask):
     assert [each.proved for each in told.would_help if each.kind == "renameResource"] == [False]
 
 
-@pytest.mark.slow
 def test_reservation_findings_name_the_owning_jobs_under_ganger_schedule(sqlite_store):
     world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 1, "b": 1})
     world.commit([ev.SchedulerConfigured(gpu=GpuPolicy(hold_after_us=0, hold_factor_millionths=0))])
@@ -248,7 +243,6 @@ def test_reservation_findings_name_the_owning_jobs_under_ganger_schedule(sqlite_
     assert "b is reserved for Job big, which has waited" in told("small")["heldForAnother"]
 
 
-@pytest.mark.slow
 def test_nothing_is_reserved_for_a_deleted_gang(ask):
     cluster = holding()
     assert "holdsNodes" in texts(ask(cluster, "PodGroup/big"))

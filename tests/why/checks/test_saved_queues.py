@@ -46,7 +46,6 @@ CAUSES = {
 }
 
 
-@pytest.mark.slow
 def test_a_volcano_job_that_exceeds_the_cluster_cannot_start():
     objects = saved("share-used")
     one(objects, "PodGroup", "train")["spec"] |= {"minMember": 5, "minTaskMember": None}
@@ -67,7 +66,6 @@ def test_saved_queue_cases_give_expected_cause_and_remedy(name):
     assert "scheduling.noScheduler" not in dict(codes(told))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "condition",
     [
@@ -108,7 +106,6 @@ def test_multi_layer_topology_slices_are_reported_as_not_modelled():
     assert SLICE_LAYERS in findings_text(answer(objects, FIT))
 
 
-@pytest.mark.slow
 def test_admission_check_message_is_quoted_and_no_remedy_is_proved():
     told = answer(saved("kueue-provisioning-retry"), "Job/lab/distil", forks=50)
     assert "Max nodepool size reached" in told.findings[0].said.message

@@ -82,7 +82,6 @@ def close(cluster, name):
 # Avoided nodes
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "seconds", "reason", "step"),
     [
@@ -115,7 +114,7 @@ def test_avoided_node_finding_names_node_reason_and_remedies(staged, fault, seco
     assert [each.finding for each in domain.nodes] == ["full", "ruledOut"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("priority", [0, 100])
 def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(staged, priority):
     cluster = staged(5)
@@ -132,7 +131,6 @@ def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(sta
         assert "check which admission policy or webhook refuses its bindings" in untested(told)
 
 
-@pytest.mark.slow
 def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
     told = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
@@ -144,7 +142,6 @@ def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     assert "secret" not in render_why(told, level=3).plain
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("size", "headline"),
     [
@@ -159,7 +156,6 @@ def test_waiting_does_not_help_a_gang_that_needs_the_closed_node(staged, size, h
     assert not any(each.startswith("delete") for each in proved(told))
 
 
-@pytest.mark.slow
 def test_avoided_node_is_not_reported_as_lacking_pod_slots(staged):
     cluster = staged(3).submit("blue/other").break_node("n1", Fault.DENIED).submit("blue/more").run(30)
     cluster.submit("red/train", gpus=4).run(100)
@@ -179,7 +175,6 @@ def test_refused_binding_to_only_node_is_reported_as_main_cause(staged):
     assert not any(each.startswith("delete") for each in proved(told))
 
 
-@pytest.mark.slow
 def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
     cluster = staged(3).submit("red/train", 2).break_node("n0", Fault.REJECTS)
     lost = next(each.key for each in cluster.objects.on_nodes() if each.node == "n0")
@@ -194,7 +189,6 @@ def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
 # Withheld preemptions
 
 
-@pytest.mark.slow
 def test_never_ending_pods_are_named_as_reason_for_no_reservation(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train").run(10)
     told = texts(ask(cluster))
@@ -218,7 +212,6 @@ def test_pod_warning_events_are_not_attributed_to_the_gang(staged):
     assert [Ref.parse(each).kind for each in warned] == ["Pod", "Pod"]
 
 
-@pytest.mark.slow
 def test_paused_preemption_finding_gives_end_time_of_pause(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train", priority=10).run(140)
     told = ask(cluster, level=3)
@@ -252,7 +245,6 @@ def test_futile_preemption_for_dra_pod_is_reported_as_would_not_bind(staged):
 # Stuck Pods
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "priority", "seconds", "reason"),
     [
@@ -272,7 +264,6 @@ def test_stuck_terminating_pod_using_needed_node_is_main_cause(staged, fault, pr
     assert "blue" not in render_why(hidden, level=3).plain
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("size", "outlook"), [(1, "waiting"), (2, "stuck")])
 def test_a_stuck_pod_leaves_a_job_stuck_only_if_no_other_node_would_do(staged, size, outlook):
     cluster = staged(2).submit("blue/old", replaces_terminating=False).break_node("n0", Fault.DIES).run(300)
@@ -280,7 +271,6 @@ def test_a_stuck_pod_leaves_a_job_stuck_only_if_no_other_node_would_do(staged, s
     assert told.outlook == outlook
 
 
-@pytest.mark.slow
 def test_no_tested_remedy_deletes_a_job_whose_pod_is_stuck(staged):
     cluster = staged(2).submit("blue/old", 2, replaces_terminating=False).break_node("n1", Fault.HANGS)
     stuck = next(each.key for each in cluster.objects.on_nodes() if each.node == "n1")
@@ -300,7 +290,6 @@ def test_a_stuck_member_that_is_not_replaced_is_the_cause(staged, seconds, statu
     assert [each.kind for each in told.would_help] == ["repairNode"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("count", "is_told"), [(2, True), (3, False)])
 def test_stuck_member_is_reported_until_its_replacement_runs(staged, count, is_told):
     told = ask(staged(count).submit("red/train", 2).break_node("n1", Fault.DIES).run(330))
@@ -308,7 +297,6 @@ def test_stuck_member_is_reported_until_its_replacement_runs(staged, count, is_t
     assert told.started is not is_told
 
 
-@pytest.mark.slow
 def test_simulated_cluster_reports_pod_stuck_on_unreachable_node(simulated):
     cluster = GpuCluster(*nodes(1)).submit(job("old", 8, terminationGracePeriodSeconds=3600))
     unreachable = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
@@ -321,7 +309,6 @@ def test_simulated_cluster_reports_pod_stuck_on_unreachable_node(simulated):
 # Members that are not alike
 
 
-@pytest.mark.slow
 def test_a_head_that_does_not_fit_is_named_although_enough_workers_fit(simulated):
     workers = [pod(f"worker-{number}", gpu=1, group="g") for number in range(2)]
     cluster = GpuCluster(*nodes(2)).submit([group("g", 2), *workers, pod("head", cpu="100", group="g")])
@@ -340,7 +327,6 @@ def test_a_task_that_lacks_pods_is_named(simulated):
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("size", "outlook"), [(2, "waiting"), (3, "stuck")])
 def test_pod_affinity_among_members_is_reported_as_rack_topology(simulated, size, outlook):
     term = {"labelSelector": {"matchLabels": {"app": "g"}}, "topologyKey": "rack"}

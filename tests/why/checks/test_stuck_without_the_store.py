@@ -40,7 +40,6 @@ def test_no_remedy_deletes_a_terminating_pod(seconds):
     assert not deletions(ask([running("low", 64, **KEPT), *waiting(64)], "Job/team/train", seconds))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kept", [KEPT, KEPT | {"finalizers": []}], ids=["finalizer", "no finalizer"])
 @pytest.mark.parametrize(("cpu", "expected"), [(32, {"delete Pod other": True}), (64, {})])
 def test_the_resources_of_a_stuck_pod_are_not_freed(kept, cpu, expected):
@@ -49,7 +48,6 @@ def test_the_resources_of_a_stuck_pod_are_not_freed(kept, cpu, expected):
     assert any(each.proved and each.kind == "addNodes" for each in told.would_help)
 
 
-@pytest.mark.slow
 def test_the_deletion_of_a_job_does_not_free_its_stuck_pod():
     old = batch_job("old", parallelism=2)
     pods = owned(running("old-0", 32, **KEPT), old), owned(running("old-1", 32), old)

@@ -2,8 +2,6 @@
 
 from itertools import combinations_with_replacement, product
 
-import pytest
-
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
@@ -17,7 +15,6 @@ def fits_two_nodes(sizes):
     return any(max(gpus, sum(sizes) - gpus) <= 8 for gpus in first_node)
 
 
-@pytest.mark.slow
 def test_why_calls_gang_infeasible_only_if_brute_force_finds_no_placement(sqlite_store):
     gangs = (each for count in range(3, 7) for each in combinations_with_replacement(range(2, 7), count))
     missed = 0

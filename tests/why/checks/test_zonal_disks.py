@@ -50,7 +50,6 @@ def whatif(tmp_path, capsys, monkeypatch):
     return run
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("zone", "bdf", ids=["empty zone", "full zone", "cordoned zone"])
 @pytest.mark.parametrize("autoscaler", [STATUS, node_pool("abdf")], ids=["Cluster Autoscaler", "Karpenter"])
 def test_whatif_cannot_tell_if_a_node_may_come_in_the_zone_of_the_disk(whatif, autoscaler, zone):
@@ -59,7 +58,7 @@ def test_whatif_cannot_tell_if_a_node_may_come_in_the_zone_of_the_disk(whatif, a
     assert "may add nodes" in result.unwrapped
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize(
     ("autoscaler", "places", "fields"),
     [
@@ -85,7 +84,6 @@ def test_unused_claim_for_one_pod_may_get_a_node(whatif):
     assert "may add nodes" in whatif(STATUS, ["b"], mode="ReadWriteOncePod").unwrapped
 
 
-@pytest.mark.slow
 def test_disk_is_named_beside_a_group_that_cannot_grow(whatif):
     result = whatif(status_of("stockout"), ["b"])
     assert result.code == 1

@@ -141,7 +141,6 @@ def test_node_map_handles_cycle_of_parent_groups() -> None:
     assert mapped(MemoryLog(node("n"), *ring, *group_with_pods("g", 1, [1], parent="top")).decide()).fit == 1
 
 
-@pytest.mark.slow
 @given(st.integers(0, 2**32))
 def test_in_any_cluster_each_node_takes_pods_or_has_a_reason(seed: int) -> None:
     log = MemoryCluster()

@@ -187,7 +187,6 @@ def test_each_cure_of_a_group_comes_before_dropping_it(tmp_path):
     assert kinds.index("addNodes") < kinds.index("lowerMinimum")
 
 
-@pytest.mark.slow
 def test_a_group_of_a_started_tree_gets_its_own_cause(tmp_path):
     sizes = {"a": (1, [1]), "b": (2, [1]), "c": (1, [4])}
     groups = (each for name, size in sizes.items() for each in group_with_pods(name, *size, parent="t"))
@@ -202,7 +201,6 @@ def test_the_shortest_tree_keeps_another_group_that_lacks_pods(tmp_path):
     assert [each.name for each in fold_tree(told, most=0).children] == ["b", "c"]
 
 
-@pytest.mark.slow
 def test_a_tree_counts_as_fitting_only_members_that_were_tried(tmp_path):
     sizes = {"a": (1, [1]), "b": (2, [1]), "c": (1, [4])}
     groups = (each for name, size in sizes.items() for each in group_with_pods(name, *size, parent="t"))

@@ -9,7 +9,6 @@ from support.questions.asking import answer
 TRAIN = "Job/team/train"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("selector", "others", "is_first"),
     [

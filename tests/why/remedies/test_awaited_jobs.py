@@ -12,7 +12,6 @@ from support.questions.asking import answer
 TRAIN = "Job/team/train"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("used", "wanted"), [((8,), 4), ((4, 4), 4), ((6, 2), 4), ((4, 3, 1), 7), ((6, 1, 1), 7)]
 )

@@ -68,7 +68,6 @@ def test_add_nodes_remedy_starts_job_or_a_rival_when_ganger_schedules(number, po
         assert has_started or set(nodes.rivals) - set(live.cluster.state.queue.entities)
 
 
-@pytest.mark.slow
 def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_path):
     with closing(open_new_store(tmp_path / "log.db")) as store:
         world = BindingWorld(EventLog(store, "scheduled"), {"a": 1})
@@ -80,7 +79,7 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
     assert (nodes.for_job, nodes.rivals) == (1, ("Pod/ns/other",))
 
 
-@pytest.mark.slow(ci_one_in=4)
+@pytest.mark.slow(one_in=8, ci_one_in=4)
 @pytest.mark.parametrize("number", range(8))
 def test_default_why_output_shows_a_wait_or_a_tested_remedy_within_line_limit(
     number, tmp_path, capsys, monkeypatch
@@ -93,7 +92,6 @@ def test_default_why_output_shows_a_wait_or_a_tested_remedy_within_line_limit(
     assert len(out.splitlines()) <= MAX_ANSWER_LINES
 
 
-@pytest.mark.slow
 def test_a_later_job_in_a_strict_queue_of_the_cohort_can_take_a_raised_quota():
     """Under a real Kueue, it got the quota."""
     cluster = BusyCluster(34, waiting=8, kueue=True)
@@ -102,7 +100,6 @@ def test_a_later_job_in_a_strict_queue_of_the_cohort_can_take_a_raised_quota():
     assert "Job/speech/j022" in raised.rivals
 
 
-@pytest.mark.slow
 def test_cut_off_search_finds_harmless_remedy_and_lists_untried_kinds():
     cluster = BusyCluster(1, waiting=100, kueue=False)
     told = answer(cluster.objects, cluster.waiting[-1].subject, forks=12)
@@ -134,7 +131,6 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
         assert harmless(told) or re.match("wait: .* ahead of it", told.would_help[0].change), key
 
 
-@pytest.mark.slow
 def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/speech/j136"), position=3677, budget=SearchBudget(None))
     assert told.findings[0].standing == "waits, and 7 later jobs overtook it"
@@ -147,7 +143,6 @@ def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day)
     assert more.change.endswith("nvidia.com/gpu, and first add 2 nodes like gpu-0")
 
 
-@pytest.mark.slow
 def test_just_freed_quota_overrides_stale_kueue_message_only_briefly(recorded_day):
     """Kueue admitted the job half a second later. A minute later, its old message would be a dispute."""
     job, at = Ref.parse("Job/vision/j067"), recorded_day.event(1308).at
@@ -156,7 +151,6 @@ def test_just_freed_quota_overrides_stale_kueue_message_only_briefly(recorded_da
     assert later.findings[0].code == "queue.quotaExceeded"
 
 
-@pytest.mark.slow
 def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/vision/j055"), position=1308)
     assert told.findings[0].summary.endswith("ClusterQueue vision can get 13 with borrowing")
@@ -164,7 +158,6 @@ def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
     assert told.findings[0].clauses[1] == figures
 
 
-@pytest.mark.slow
 def test_a_search_that_ends_before_the_first_raise_names_quota_and_nodes_as_not_tried():
     told = answer(BusyCluster(1, waiting=8, kueue=True).objects, "Job/vision/j009", forks=1)
     assert [each.kind for each in harmless(told)] == ["waitForJobs"]

@@ -32,18 +32,15 @@ def remedies_of_submission(name):
     return [remedy for each in jobs for remedy in each.would_help]
 
 
-@pytest.mark.slow
 def test_preferred_topology_is_tested_without_the_old_workload():
     remedies = answer(saved("kueue-rack"), "Job/asr/tune", forks=200).would_help
     assert [each.proved for each in remedies if "preferred" in each.change] == [True]
 
 
-@pytest.mark.slow
 def test_recreated_tree_is_not_its_own_rival():
     assert {each.rivals for each in remedies_of_submission("whatif-own-rival")} == {()}
 
 
-@pytest.mark.slow
 def test_job_that_is_not_submitted_has_no_pods_to_recreate():
     (remedy,) = (each for each in remedies_of_submission("whatif-claims-search") if "Template" in each.change)
     assert remedy.change.endswith("in request gpu")

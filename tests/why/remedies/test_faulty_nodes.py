@@ -83,7 +83,6 @@ class TestRack:
         assert XID["key"] not in ask_why(make, {"taints": [XID]}, rack="n32-rack1").findings[0].text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["gpu", "kube-scheduler"])
 def test_one_repair_is_enough_where_each_of_many_racks_has_faults(policy, log):
     every = nodes(120, per_rack=4)

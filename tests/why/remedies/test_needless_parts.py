@@ -74,14 +74,12 @@ def test_a_part_stays_if_the_job_would_evict_other_pods_without_it(victims_witho
     assert [remedy.subjects for remedy in reduced.remedies] == [kept]
 
 
-@pytest.mark.slow
 def test_no_quota_is_raised_if_the_job_waits_with_it_as_without():
     text = text_of(TUNE, cluster("shrinks-too-far"))
     assert text.count("uncordon node h200-08") == 1
     assert "nominalQuota" not in text
 
 
-@pytest.mark.slow
 def test_only_the_role_on_tainted_nodes_gets_a_toleration():
     roles = {
         role: {"replicas": 1, "template": {"spec": spec_of({"cpu": "1"}, nodeSelector={"pool": pool})}}
@@ -97,18 +95,15 @@ def test_only_the_role_on_tainted_nodes_gets_a_toleration():
     assert "to the template worker of" in toleration.lower()
 
 
-@pytest.mark.slow
 def test_a_toleration_stays_if_it_starts_a_further_group():
     objects = [node("a", 4) | TAINTED, root(), *child("x", 1, 1), *child("y", 1, 1)]
     assert "to the templates of Job x, Job y" in text_of(ROOT, objects)
 
 
-@pytest.mark.slow
 def test_the_awaited_job_of_a_partly_started_tree_is_an_example():
     assert "for example Job protein/one (tested)" in text_of(TREE, cluster("either-job-would-do"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("idle", ["hr0", "hr2"])
 def test_the_rack_with_more_room_now_wins_a_tie(idle):
     text = text_of(TUNE, cluster("move-into-idle-rack", ("hr2", idle)))
@@ -116,13 +111,11 @@ def test_the_rack_with_more_room_now_wins_a_tie(idle):
     assert "from h200-03 to h200-01 (tested)" in text
 
 
-@pytest.mark.slow
 def test_a_zone_with_enough_nodes_is_ruled_out_by_a_sibling():
     text = text_of(TREE, cluster("best-domain-of-tree"))
     assert "zone east-a is ruled out: PodGroup rl-sim needs nodes with pool=l40, and east-a has none" in text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("outlook", ["cannot start", "waits its turn"])
 def test_a_rack_with_enough_nodes_is_ruled_out_by_cordons(outlook):
     objects = cluster("move-into-idle-rack")
@@ -136,7 +129,6 @@ def test_a_rack_with_enough_nodes_is_ruled_out_by_cordons(outlook):
     assert "in rack hr2, h200-[03-04] are cordoned" in text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cpu", "reason"),
     [(32, "the scheduler spreads the small Pods first"), (100, "its Pods also need more cpu")],

@@ -29,7 +29,7 @@ TOLD = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize("name", CASES)
 def test_saved_operator_cases_give_expected_cause_and_tested_commands(name, tmp_path, capsys, monkeypatch):
     dump, (words, expected) = tmp_path / "cluster.json", TOLD[name]

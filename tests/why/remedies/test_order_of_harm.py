@@ -56,7 +56,6 @@ def test_remedies_that_stop_pods_rank_last_in_saved_clusters(name):
             )
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(8, full=100), deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 8), st.booleans()), min_size=1, max_size=3), st.integers(1, 8))
 def test_remedies_that_stop_pods_rank_last_in_random_clusters(used, asked):
@@ -71,13 +70,11 @@ def test_no_change_scheduler_remedy_for_fractional_gpu_job():
     assert "changeScheduler" not in [each.kind for each in helps(CASES["kai-binder-reservation"]["items"])]
 
 
-@pytest.mark.slow
 def test_delete_remedy_targets_pod_not_its_kai_generated_pod_group():
     (deletion,) = (each for each in helps(CASES["kai-fragmentation"]["items"]) if each.loses)
     assert deletion.change == "delete Pod small-0"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("other", "offered"),
     [
@@ -97,14 +94,12 @@ def test_kai_priority_remedy_needs_preemptible_victim_in_same_queue(other, offer
     assert [each.after for each in helps(objects) if each.kind == "raisePriority"] == offered
 
 
-@pytest.mark.slow
 def test_remedy_for_preempted_job_waits_for_preemptor_and_stops_no_job():
     remedies = helps(CASES["kai-was-reclaimed"]["items"])
     assert "wait for the end of Job other" in [each.change for each in remedies]
     assert not any(each.loses for each in remedies)
 
 
-@pytest.mark.slow
 def test_listed_objects_and_scheduler_store_give_same_remedies(sqlite_store):
     world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 2, "b": 1})
     for name, size in (("old", 2), ("train", 3)):

@@ -109,7 +109,6 @@ def test_remedy_hides_name_of_job_in_another_namespace(tmp_path):
     assert "secret" not in repr(found)
 
 
-@pytest.mark.slow
 def test_insufficient_remedy_is_unproved_and_names_remaining_obstacle(tmp_path):
     with case_of(tmp_path, node("a"), quota(1), job(ONE_GPU), pod_of("train", 0, "a")) as case:
         found = {each.kind: each for each in helps(case).values()}

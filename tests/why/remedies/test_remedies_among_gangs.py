@@ -67,7 +67,6 @@ def with_minimum(minimum):
     )
 
 
-@pytest.mark.slow
 @settings(max_examples=rounds(15, full=100), deadline=None, suppress_health_check=list(HealthCheck))
 @given(
     uses=st.lists(st.sampled_from(["free", "cordoned", "notebook", "full"]), min_size=1, max_size=5),
@@ -131,7 +130,6 @@ def daemon(name, on, **spec):
     return made
 
 
-@pytest.mark.slow
 def test_busy_cluster_gets_four_remedies_within_20_trials(store, monkeypatch):
     names = [f"n{n:02}" for n in range(90)]
     running = [
@@ -182,7 +180,6 @@ def test_no_remedy_drops_node_selector_added_by_queue(store, selector, is_offere
     assert ("dropConstraint" in offered(trial, imposed={("pool", "a"), ("zone", "z")})) is is_offered
 
 
-@pytest.mark.slow
 def test_long_queue_of_rivals_changes_neither_remedies_nor_trial_count(store, monkeypatch):
     full = [each for n in range(8) for each in (node(f"n{n}", gpu=8), pod(f"busy{n}", gpu=8, node=f"n{n}"))]
     line = [each for n in range(70) for each in gang(f"rival{n}", 2)]

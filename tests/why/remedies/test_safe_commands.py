@@ -78,7 +78,6 @@ def test_no_remedy_stops_pod_selected_by_affinity_or_spread_of_the_job(rule):
     assert not stops_another(pod("head", DEVICE, nodeName="a"), DEVICE, **rule)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("level", [1, 2])
 def test_commands_of_insufficient_remedies_are_not_printed(level):
     told = answer(named_case("quota-and-flavor-nodes-short"), "Job/n34/train", forks=200)

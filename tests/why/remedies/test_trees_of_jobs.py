@@ -18,7 +18,6 @@ def text_of(subject, *objects):
     return " ".join(str(render_why(answer([node("a", 8), *objects], subject, forks=200))).split())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("used", [1, 8], ids=["the sibling fits", "the sibling waits"])
 def test_the_start_of_a_sibling_does_not_help_a_job(used):
     text = text_of("Job/team/big", root(), *child("big", 1, 16), *child("eval", 1, 2), *running(used))
@@ -44,7 +43,6 @@ def test_a_change_goes_to_the_template_of_the_job_that_needs_it(subject):
     assert "from the template of Job reward, and submit it again, if other nodes will do (tested)" in text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("owns_group", [False, True])
 @pytest.mark.parametrize("subject", [ROOT, "Job/team/learn", "Job/team/roll"])
 def test_a_lower_minimum_shrinks_the_job_of_that_group(subject, owns_group):
@@ -60,7 +58,6 @@ def test_a_group_without_pods_gets_the_cause_of_its_job():
     assert "resume Job roll" in text
 
 
-@pytest.mark.slow
 def test_groups_that_share_a_pool_are_not_called_the_whole_gang():
     groups = [*child("head", 1, 1, "b"), *child("learn", 2, 2), *child("roll", 3, 2)]
     text = text_of(ROOT, node("b", 1), root(3), *groups)

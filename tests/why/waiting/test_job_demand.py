@@ -45,7 +45,6 @@ def test_overview_names_resource_whose_gpu_share_is_unknown(tmp_path):
     assert "what share of a card is behind gpu-memory" in render_unstarted_jobs(jobs).plain
 
 
-@pytest.mark.slow
 def test_remedy_reports_fractional_gpus_of_pod_it_stops():
     rival = job_with("time-slices", "rival", 1, "Running")
     others = job_with("time-slices", "others", 7, *["Running"] * 7)

@@ -41,7 +41,6 @@ def _running_below_minimum(objects):
     return objects
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "gpus"),
     [

@@ -36,7 +36,6 @@ def test_controllers_have_no_work_in_cluster_without_claims() -> None:
     assert not MemoryCluster(node("n1"), pod("p")).controllers.has_work
 
 
-@pytest.mark.slow
 def test_a_group_gets_one_claim_in_whichever_order_the_objects_come() -> None:
     for order in permutations(SHARING):
         cluster = MemoryCluster(*GPU_NODE)
@@ -125,7 +124,6 @@ def test_controller_restarts_produce_identical_event_log() -> None:
     assert logs[0] == logs[1]
 
 
-@pytest.mark.slow
 def test_a_fork_runs_its_own_controllers(store: Store) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "s", clock=clock)

@@ -59,7 +59,6 @@ def test_freed_capacity_goes_to_higher_priority_gang_at_once():
     assert (cluster.run(0).nodes_of("important"), cluster.node_of("later")) == (["n0", "n1"], None)
 
 
-@pytest.mark.slow
 def test_unschedulable_gang_is_retried_only_once_it_can_fit():
     cluster = GpuCluster(*nodes(2), holdAfter="never").submit(job("long", 1, runs=1000))
     cluster.submit(*(job(f"big-{n}", 8, 2, runs=1) for n in range(3)))

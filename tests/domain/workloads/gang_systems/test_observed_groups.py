@@ -146,7 +146,6 @@ def in_kai(subgroup: str) -> Manifest:
     }
 
 
-@pytest.mark.slow
 def test_kai_subgroups_are_observed_as_composite_pod_group_tree(tmp_path: Path) -> None:
     pods = [pod("d", **in_kai("decode-0")), pod("p0", **in_kai("prefill")), pod("p1", **in_kai("prefill"))]
     with observed(tmp_path, added(node("n1", 2), KAI_TREE, *pods)) as cluster:
