@@ -10,9 +10,12 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
+from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.report.rows import JobRow
 from ganger.why.answer.concluding import shown_findings_and_prospect
@@ -23,6 +26,7 @@ from ganger.why.checks.started import is_obviously_running
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.next_runs.blocked_run import RunBlame, blame_for_run, remedies_for_run
 from ganger.why.next_runs.cron_jobs import active_cron_jobs
+from ganger.why.next_runs.logged_runs import last_started_job_of
 from ganger.why.next_runs.past_jobs import PastJob, equal_past_jobs, is_under_way
 from ganger.why.next_runs.resubmission import Resubmission, TestedRun
 from ganger.why.trial.trial import budget_interrupts_cel
@@ -173,8 +177,22 @@ class _Search:
         for job in equal:
             test_again = partial(Resubmission(self._case, job).test_on, self._cluster)
             ran_once = job.ran_once and not repeats
-            self.blocked.append(BlockedRun(job.ref, ran_once, tested, blamed, test_again, remedies))
+            of_job = blamed._replace(blame=_without_outlived_contributors(self._case, job, blamed.blame))
+            self.blocked.append(BlockedRun(job.ref, ran_once, tested, of_job, test_again, remedies))
         return CUT_SHORT if CUT_SHORT in blamed.blame.limits else ""
+
+
+def _without_outlived_contributors(case: Case, job: PastJob, blame: Blame) -> Blame:
+    """A change has not contributed if the job's last run was created after it, and has started."""
+    if not blame.contributors:
+        return blame
+    if job.last_run is not None:
+        created = job.last_run.created
+    elif run := last_started_job_of(case, job.ref):
+        created = parse_time_or(run.manifest["metadata"].get("creationTimestamp"), 0)
+    else:
+        return blame
+    return replace(blame, contributors=tuple(each for each in blame.contributors if each.at > created))
 
 
 def _has_stuck_run(case: Case, job: PastJob) -> bool:

@@ -8,6 +8,7 @@ import pytest
 from ganger.changes.listing import list_changes
 from ganger.changes.wording import ChangesWording, group_by_harm
 from ganger.testing.manifests import group, node, pod
+from support.questions.creating import job, spec_of, thing
 from support.running.changing_cluster import DAY_US, ChangingCluster
 from support.suite.rounds import rounds
 
@@ -79,5 +80,32 @@ def test_a_change_that_a_harmful_change_has_overwritten_has_not_contributed(sqli
     record.wait(TWO_HOURS_US)
     loss = record.put(node("n", gpu=3))
     record.put(pod("train", gpu=4))
+
+    assert [each.position for each in list_changes(record.cluster).operations] == [loss]
+
+
+def test_the_creation_of_a_quota_has_not_contributed_to_its_lowering(sqlite_store):
+    def quota(cpus):
+        hard = {"requests.cpu": cpus}
+        return thing(
+            "ResourceQuota", "cpus", spec={"hard": hard}, status={"hard": hard, "used": {"requests.cpu": "0"}}
+        )
+
+    record = ChangingCluster(sqlite_store, node("n", cpu="8"), pod("other", nodeName="n"))
+    record.put(quota("8"))
+    record.wait(TWO_HOURS_US)
+    loss = record.put(quota("2"))
+    record.put(job(spec_of({"cpu": "4"}), 1))
+
+    assert [each.position for each in list_changes(record.cluster).operations] == [loss]
+
+
+def test_a_loss_with_which_a_job_has_run_has_not_contributed_to_its_next_run(sqlite_store):
+    record = ChangingCluster(sqlite_store, rack_node("a0"), rack_node("b0"))
+    record.put(rack_node("a0", unschedulable=True))
+    record.put(pod("train", gpu=8, restartPolicy="Never"))
+    for phase in ("Running", "Succeeded"):
+        record.put(pod("train", gpu=8, restartPolicy="Never", nodeName="b0") | {"status": {"phase": phase}})
+    loss = record.put(rack_node("b0", gpu=7))
 
     assert [each.position for each in list_changes(record.cluster).operations] == [loss]

@@ -4,6 +4,7 @@ import copy
 import subprocess
 import sys
 import tempfile
+from functools import partial
 
 import pytest
 from hypothesis import Phase, assume, example, given, settings
@@ -91,6 +92,8 @@ def test_the_three_clusters_give_equal_answers_for_equal_histories(tmp_path_fact
     with ganger.open(path) as opened:
         for question, ask in QUESTIONS.items():
             name = "last" if question == "reproduce" else "podgroup/g"
+            if question == "reproduce" and not memory.state.node_records:
+                ask = partial(answer_or_error, ask)  # a dump cannot show that a cluster has no nodes
             assert ask(memory, name) == ask(stored, name) == ask(opened, name), question
 
 

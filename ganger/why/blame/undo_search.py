@@ -23,7 +23,7 @@ the earlier loss is not harmless. It is a *contributor*: the search finds it if 
 """
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
@@ -195,7 +195,7 @@ class _BlameSearch:
         named = set[int]().union(*turns)
         contributors = set[int]()
         for staying in turns:  # it grows while it is read
-            others = [each for each in self._candidates if staying.isdisjoint(self._with_overwriting([each]))]
+            others = list(self._candidates_apart_from(staying))
             if named.issuperset(others):
                 continue
             self._trials_left = _MAX_TRIALS
@@ -205,6 +205,16 @@ class _BlameSearch:
                     named |= operation_of[index]
                     turns.append(staying | operation_of[index])
         return contributors
+
+    def _candidates_apart_from(self, staying: frozenset[int]) -> Iterator[int]:
+        """Yield the candidates that can be undone while `staying` stays. An edit needs its object."""
+        edited = {self._changes[index].ref for index in staying}
+        for index in self._candidates:
+            change = self._changes[index]
+            is_creation = change.action is Action.CREATED or (change.adds_pods and not change.pods_before)
+            removes_object = is_creation and change.ref in edited
+            if not removes_object and staying.isdisjoint(self._with_overwriting([index])):
+                yield index
 
     def _undo_unless_worse(self, batch: Sequence[int]) -> None:
         """Undo those of `batch` whose undoing is not plainly worse for the job, until it could start."""

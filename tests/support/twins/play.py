@@ -159,16 +159,21 @@ class Script:
         self.cluster.emit(self.second.job, "clock", "Tick", "A record ends at its last change.")
 
     def play_to_end(self):
-        """Let a running rival end, to see whether the job only waits. Submit an ended job again."""
+        """End a running rival, to see whether the job only waits. Unless it is stuck, submit it again."""
         if self.second not in self._runs:
-            return Fate(is_next_run_stuck=not self._submit_run().makes_progress)
+            return Fate(is_next_run_stuck=self._is_next_run_stuck())
         start = Start.RUNS if self.second.is_running else Start.WAITS
         was_preempted = self.second.was_preempted
         for rival in [each for each in self._runs if each is not self.second and each.makes_progress]:
             self._end(rival)
         if start is Start.WAITS and not self._gets_its_turn():
-            start = Start.STUCK
-        return Fate(start, self._stops, was_preempted)
+            return Fate(Start.STUCK, self._stops, was_preempted)
+        return Fate(start, self._stops, was_preempted, self._is_next_run_stuck())
+
+    def _is_next_run_stuck(self):
+        for run in self._runs.copy():
+            self._end(run)
+        return not self._submit_run().makes_progress
 
     def _gets_its_turn(self):
         """Whether the waiting Pods have started, or would start once the job's own Pods make room."""

@@ -6,6 +6,7 @@ from support.stopped_jobs.cluster import timestamp
 from support.week.answers import time_of
 from support.week.harm import (
     CANNOT_START,
+    CONTRIBUTED,
     COULD_NOT_START,
     IF_SUBMITTED_AGAIN,
     NEXT_RUN,
@@ -14,7 +15,9 @@ from support.week.harm import (
     Harm,
     harms_since,
     is_blocked,
+    may_follow_from_growth,
     operation_at,
+    possible_contributions,
     possible_waits,
 )
 from support.week.judge import Judge, near
@@ -64,10 +67,12 @@ class ChangesJudge(Judge):
         if self.cut:
             true = set(self._harms_left_by_prune(true, told))
         true |= set(possible_waits(self.truth)).intersection(told)
+        true |= set(possible_contributions(self.truth, true)).intersection(told)
+        true |= {each for each in told if may_follow_from_growth(self.truth, each)}
         for harm, count in sorted((dict.fromkeys(true, 0) | Counter(told)).items(), key=str):
             yield f"{harm.kind} ({harm.job}, by {harm.operation})", int(harm in true), count
         kinds = {victim["harm"] for each in answer["operations"] for victim in each["hurt"]}
-        yield "any hurt", bool(kinds - {IF_SUBMITTED_AGAIN, WAITS}), answer["anyHurt"]
+        yield "any hurt", bool(kinds - {IF_SUBMITTED_AGAIN, WAITS, CONTRIBUTED}), answer["anyHurt"]
         if any(each.until > self.window.since for each in self.truth.lost_gaps):
             yield "admits a gap", True, bool(answer["unexamined"])
         elif not (self.cut or self.truth.lost_gaps):

@@ -11,6 +11,7 @@ from support.week.truth import NEVER, TrueOperation
 
 STOPPED = "stopped"
 WAITS = "waits"
+CONTRIBUTED = "contributed"
 CANNOT_START = "cannotStart"
 COULD_NOT_START = "couldNotStart"
 NEXT_RUN = "nextRunCannotStart"
@@ -41,6 +42,34 @@ def possible_waits(truth):
             if job.ended == NEVER and not job.is_running and not is_blocked(truth, job, truth.now):
                 losses = _lasting_losses(truth, job, max(starts))
                 yield from (Harm(each, series.cron_job or job.subject, WAITS) for each in losses)
+
+
+def possible_contributions(truth, harms):
+    """Yield the earlier losses that may share the blame for `harms`.
+
+    Such a loss took places from the job, and no run started between that loss and the blamed operation.
+    """
+    for series in truth.series:
+        subjects = {series.subject, *(job.subject for job in series.runs)}
+        starts = [run.since for job in series.runs for run in job.runs()]
+        for harm in harms:
+            if harm.operation and harm.job in subjects:
+                last_start = max((each for each in starts if each < harm.operation.began), default=0)
+                losses = _lasting_losses(truth, series, last_start)
+                earlier = (each for each in losses if each.began < harm.operation.began)
+                yield from (Harm(each, harm.job, CONTRIBUTED) for each in earlier)
+
+
+def may_follow_from_growth(truth, harm):
+    """Whether the service that `harm` names has taken a node while the job ran that was then preempted."""
+    services = [job for job in truth.jobs if f"{job.namespace}/{job.name} grew " in str(harm.operation)]
+    stops = [stop for job in truth.jobs if job.subject == harm.job for stop in job.stops]
+    return harm.kind == STOPPED and any(
+        stop.cause == "preemptedByScheduler" and stop.pods[0].bound < pod.bound < stop.at < pod.down
+        for stop in stops
+        for service in services
+        for pod in service.pods
+    )
 
 
 def _lasting_losses(truth, job, since):
