@@ -76,6 +76,11 @@ CHOSEN_ROUNDS = {
         ("Node/n1", ("spec", "unschedulable"), True),
         {"waits"},
     ),
+    "a deleted claim stays until its job has ended": (
+        Setting("before an urgent rival", ("devices", "nodes"), shape="generated"),
+        ("ResourceClaim/team/fabric",),
+        {"nextRunCannotStart"},
+    ),
     "a default limit exceeds the quota": (
         Setting("alone", ("nodes", "limits")),
         ("LimitRange/team/sizes", ("spec", "limits", 0, "default", "cpu"), "32"),

@@ -8,6 +8,7 @@ import msgspec
 
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.describing.field_changes import undo_field
+from ganger.domain.describing.operations import is_deletion_mark
 from ganger.domain.errors import Refused
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
 from ganger.domain.findings.edits import Configure, Manifest, ShrinkPod
@@ -90,7 +91,11 @@ class UndoneCopies:
 
     def __init__(self, base: Case, changes: Iterable[Change]) -> None:
         self._base = base
-        self._today = current_manifests(base, changes_by_object(changes))
+        by_object = changes_by_object(changes)
+        self._today = current_manifests(base, by_object)
+        marked = [each for each, own in by_object.items() if any(map(is_deletion_mark, own))]
+        self._marked = current_manifests(base.original or base, marked)
+        """The objects that are being deleted. A claim has left `base` if its users have ended there."""
         self._start_again()
 
     def _start_again(self) -> None:
@@ -136,7 +141,10 @@ class UndoneCopies:
             changes = wanted.get((kind, key), [])
             if kind == SCHEDULER_CONFIGURATION or changes == self._undone.get((kind, key)):
                 continue
-            restored = manifest_without(self._today[kind, key], changes)
+            today = self._today[kind, key]
+            if today is None and any(map(is_deletion_mark, changes)):
+                today = self._marked[kind, key]
+            restored = manifest_without(today, changes)
             if restored != self._manifests[kind, key]:
                 events.append(_event_that_replaces(kind, key, self._manifests[kind, key], restored))
                 events += self._stand_in_volumes(kind, restored)

@@ -32,6 +32,7 @@ class TrainRun(Run):
             "metadata": {"name": f"{name}-{part['name']}-0", "namespace": "team", "labels": labels},
             "spec": merged(part["template"]["spec"], {"template": {"metadata": {"labels": labels}}}),
         }
+        job["spec"]["completions"] = job["spec"]["parallelism"]  # as Trainer's JobSet plugin does
         super().__init__(cluster, owned(job, self._job_set))
         self.submitted = train_job
 
