@@ -129,7 +129,6 @@ def test_documented_kustomize_overlay_builds_and_sets_the_image(folder: Path, tm
     assert {each["image"] for _, each in containers(tmp_path)} == {f"registry.example.com/ganger:{VERSION}"}
 
 
-@pytest.mark.slow
 def test_the_patch_of_the_docs_gives_all_containers_the_restored_store(tmp_path: Path) -> None:
     _write_overlay(OVERLAY + RESTORE, SQLITE, tmp_path)
     restored = {"name": "GANGER_STORE", "value": "/var/lib/ganger/restored.db"}

@@ -198,7 +198,6 @@ def test_a_log_of_one_namespace_from_an_earlier_release_cannot_tell(tmp_path, na
             assert ask_python(job_of(World()), source=store) is None
 
 
-@pytest.mark.slow
 def test_a_record_follows_a_kind_that_is_removed_and_installed_again(tmp_path):
     world = World(serves_mpi=True, submits_mpi=True)
     with serving(world, tmp_path) as (server, kubeconfig), recording(kubeconfig):
@@ -208,7 +207,6 @@ def test_a_record_follows_a_kind_that_is_removed_and_installed_again(tmp_path):
         wait_for(lambda: ask_python(job_of(world), source="recorded.db") is True)
 
 
-@pytest.mark.slow
 def test_a_server_counts_the_crd_that_comes_with_a_job(tmp_path):
     world = World(submits_mpi=True)
     crd = {

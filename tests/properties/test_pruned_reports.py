@@ -43,8 +43,6 @@ from support.stores.empty_store import open_new_store
 from support.stores.restoring import backed_up
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.slow
-
 HOUR = 3600 * SECOND
 GPU_POD = {"containers": [{"name": "main", "resources": {"limits": {"nvidia.com/gpu": "2"}}}]}
 
@@ -141,6 +139,7 @@ def assert_cache_names_nothing_pruned(cluster, whole):
     assert named <= {job.name for job in whole.rows.jobs if job.ended is None or job.ended > cut}
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("seed", range(rounds(1, full=40)))
 @pytest.mark.parametrize("cached_share", [0, 0.1, 0.5, 1])
 def test_repeated_prunes_change_no_later_report(sqlite_path, sqlite_store, seed, cached_share):
@@ -248,6 +247,7 @@ def prune_with_few_commits(cluster, cut, allowed):
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=6)))
 def test_a_kill_at_each_transaction_changes_no_later_report(location, store, seed):
     whole = whole_log(seed)

@@ -191,7 +191,6 @@ def test_pods_of_a_job_share_a_cause_until_an_operation_changes_it(new_log, seed
     assert_is_same_in_all_pages_and_counts(cluster, items, random)
 
 
-@pytest.mark.slow
 def test_a_new_cause_is_found_while_no_node_is_usable(tmp_path):
     def pool_node(name, pool, *, is_cordoned):
         return node(name, labels={"pool": pool}) | {"spec": {"unschedulable": is_cordoned}}
@@ -216,7 +215,7 @@ def test_a_new_cause_is_found_while_no_node_is_usable(tmp_path):
         assert_is_headline(last.cause, why_at(cluster, last.gang, last.position))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 def test_causes_in_a_file_agree_with_the_whole_answer_of_why(file):
     with ganger.open(file) as cluster:
@@ -228,7 +227,6 @@ def test_causes_in_a_file_agree_with_the_whole_answer_of_why(file):
             assert item.cause.code not in ("scheduling.minimum", "scheduling.fitsNow")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=10)))
 def test_causes_of_queues_and_the_api_server_agree_with_why_in_each_period(tmp_path, seed):
     with closing(open_new_store(tmp_path / "log.db")) as store:

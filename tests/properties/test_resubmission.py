@@ -190,7 +190,7 @@ def changed_by(setup, remedy):
     return None
 
 
-@pytest.mark.slow(ci_one_in=41)
+@pytest.mark.slow(one_in=160, ci_one_in=41)
 @pytest.mark.parametrize("setup", [each for each in setups() if not each.id.startswith(WITHOUT_TEMPLATE)])
 def test_a_tested_remedy_has_the_result_of_the_changed_manifests_in_a_new_cluster(open_cluster, setup):
     has_queue = setup.system not in ("none", "own group", "labels")

@@ -27,7 +27,6 @@ def test_every_scheduling_decision_matches_the_reference_model(seed: int, scarce
     play(Random(seed), CheckedCluster(), scarce=scarce)
 
 
-@pytest.mark.slow
 def test_random_clusters_cover_the_expected_events_outcomes_and_messages() -> None:
     seen = Counter[str]()
     for seed in range(80):

@@ -76,7 +76,6 @@ def test_effects_of_a_saved_log(path):
     assert_effects_rebuild_queue_and_quorums(ArchivedLog(path))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ganger.db.gz", "gpu-schedule.db.xz", "gpu-simulated.db.xz"])
 def test_effects_with_claims_other_schedulers_and_a_real_api_server(name, tmp_path):
     packer = gzip if name.endswith(".gz") else lzma

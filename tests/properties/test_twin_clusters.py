@@ -30,7 +30,6 @@ def test_answers_agree_with_the_twin(tmp_path, seed):
     assert disagreements(drawn, tmp_path / "record.db") == [], str(drawn)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("story", STORIES)
 def test_job_that_meets_no_change_fares_as_its_story_says(story):
     expected = {"behind a rival": Fate(Start.WAITS), "taken back": Fate(stops=1)}.get(story, Fate())
@@ -112,7 +111,7 @@ CHOSEN_ROUNDS = {
 """Rounds that have shown a fault. A seed would draw another round as soon as a sample is added."""
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize(("setting", "edit", "harms"), CHOSEN_ROUNDS.values(), ids=CHOSEN_ROUNDS)
 def test_answers_agree_with_the_twin_in_a_chosen_round(tmp_path, setting, edit, harms):
     change = change_of(setting, *edit)

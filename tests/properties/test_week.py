@@ -36,7 +36,6 @@ def test_changes_names_the_planted_operations_with_their_victims(tmp_path, seed)
     assert not found, "\n".join(map(str, found))
 
 
-@pytest.mark.slow
 def test_whatif_starts_the_rest_of_a_queued_job_whose_member_has_succeeded(tmp_path):
     with closing(open_new_store(tmp_path / "week.db")) as store:
         cluster = Week(store, Random(0)).cluster

@@ -32,7 +32,7 @@ from support.stores.waiting import wait_for
 from support.suite.rounds import rounds
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
     store: Store, tmp_path: Path
 ) -> None:
@@ -70,7 +70,7 @@ def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
         assert set(cluster_of(restored).state.pods) == set(listed)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", ["gang-lacks-gpus", "mixed-reasons", "preemption-by-gang"])
 def test_recorded_advice_survives_and_replays_after_each_prune(sqlite_store: Store, name: str) -> None:
     record = Advising(sqlite_store)

@@ -248,7 +248,7 @@ def test_pods_are_not_read_if_cluster_uid_differs_or_cannot_be_checked(following
     assert following.server.asked(PODS) == []
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("name", ["refused/one-kind-403-watch", "watch/server-shuts-down"])
 def test_reconnect_backoff_grows_and_resets_after_a_successful_watch(
     following: ReflectorHarness, name: str

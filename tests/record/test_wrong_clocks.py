@@ -81,7 +81,7 @@ def server():
         yield running
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("at_start", [False, True], ids=["later", "at the start"])
 @pytest.mark.parametrize("off", [40 * DAY, -40 * DAY], ids=["ahead", "behind"])
 def test_event_timestamps_stay_correct_when_local_clock_is_wrong(

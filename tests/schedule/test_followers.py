@@ -78,7 +78,6 @@ def test_the_leader_waits_if_no_rack_is_large_enough(make):
     assert message.startswith("no room for this pod and the 3 to be created after it: 0/2 nodes")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("make", [partial(job_of_set, size=3), partial(group_of_set, size=4, leader_gpus=0)])
 @pytest.mark.parametrize("gives_up", [False, True])
 def test_a_leader_preempts_for_its_followers_and_no_other_pod_takes_that_room(make, gives_up):
@@ -160,7 +159,6 @@ def _proved_remedies(told):
     return [each.kind for each in told.would_help if each.proved]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("size", "tested"), [(3, ["usePolicyGpu"]), (4, [])])
 def test_gpu_policy_is_only_proved_remedy_for_circular_wait_if_gang_fits(sqlite_store, size, tested):
     world, unit = Racks("kube-scheduler"), group_of_set("serve", size)
@@ -173,7 +171,6 @@ def test_gpu_policy_is_only_proved_remedy_for_circular_wait_if_gang_fits(sqlite_
     ]
 
 
-@pytest.mark.slow
 def test_why_of_blocked_leader_proves_adding_nodes_or_deleting_a_job(sqlite_store):
     world, unit = Racks(), group_of_set("serve", 3)
     world.see(unit.job, *(pod(f"on-{name}", on=name, phase="Running") for name in ("b1", "c1")))
@@ -183,7 +180,6 @@ def test_why_of_blocked_leader_proves_adding_nodes_or_deleting_a_job(sqlite_stor
     assert "lowerMinimum" not in [each.kind for each in told.would_help]
 
 
-@pytest.mark.slow
 def test_a_gang_that_fits_no_empty_rack_is_promised_no_hold(sqlite_store):
     world, unit = Racks(), group_of_set("serve", 4)
     world.see(unit.job)

@@ -129,7 +129,6 @@ def test_the_reported_statuses_equal_a_full_scan(steps):
                 assert follower.reported == expected
 
 
-@pytest.mark.slow
 def test_outdated_status_is_found_without_checking_every_waiting_job(monkeypatch):
     follower, asked = Follower(cluster := with_a_hold(40)), []
     follower.settle()

@@ -324,7 +324,6 @@ def codes_of(cluster, kind, name):
     return [each.code for each in told.findings if not each.code.endswith("notRead")]
 
 
-@pytest.mark.slow
 def test_why_reports_binding_resource_and_minimum_findings_from_the_log(sqlite_store):
     world = short_gang()
     world.run()
@@ -340,7 +339,7 @@ def test_why_reports_binding_resource_and_minimum_findings_from_the_log(sqlite_s
     assert codes_of(cluster, "pod", "theirs")[0].startswith("scheduling.")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize(
     ("scheduler", "priority", "size", "helps"),
     [
@@ -423,7 +422,6 @@ def test_replay_differs_if_log_has_pod_bound_instead_of_pod_assumed(sqlite_store
     assert not replay(StoredLog(stored_cluster(world, sqlite_store).log)).same
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("from_the_start", [False, True])
 def test_whatif_and_why_both_show_that_adding_a_node_starts_the_gang(sqlite_store, from_the_start):
     world = SchedulerWorld(gpus=3)

@@ -73,7 +73,6 @@ def test_ganger_decides_as_kube_scheduler_did(
     assert faults(store, tmp_path_factory.mktemp("run"), FILES[name].read_text()) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", TIES)
 def test_score_tie_matches_kube_scheduler_once_node_names_are_reversed(
     store: Store, tmp_path_factory: pytest.TempPathFactory, name: str

@@ -67,7 +67,7 @@ def test_export_has_a_header_and_one_hashed_line_per_event(archive: bytes, log: 
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @given(st.lists(any_drafts(max_size=5), max_size=5))
 def test_export_then_import_reproduces_the_same_log(new_log: NewLog, batches: list[list[Draft]]) -> None:
     log = new_log()
@@ -81,7 +81,6 @@ def test_export_then_import_reproduces_the_same_log(new_log: NewLog, batches: li
     verify_log(back, deep=True)
 
 
-@pytest.mark.slow
 def test_large_log_imports_completely_and_reports_progress(log: EventLog, new_log: NewLog) -> None:
     for number in range(5):
         log.append([*drafts(1000, f"{number}-"), draft("shared")], at=number)

@@ -41,7 +41,7 @@ def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -
     assert len(list(log.history("Pod/default/shared"))) == 2 * BATCHES
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_concurrent_threads_with_expected_position_lose_no_append(log: EventLog) -> None:
     """Only one of those who saw the same head gets in, the others see that they did not."""
 

@@ -93,7 +93,7 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
         assert connection.exec_driver_sql("SELECT name FROM workers").scalars().all() == ["you"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 def test_racing_lease_takeovers_never_commit_an_old_epoch_after_a_new_one(log: EventLog) -> None:
     """Both take every lease for abandoned, whenever they look: commits race takeovers."""
 

@@ -20,8 +20,6 @@ from support.stores.migrating import downgrade
 from support.stores.waiting import wait_for
 from support.suite.programs import find_postgres
 
-pytestmark = pytest.mark.slow
-
 INDEX = (
     "SELECT indexrelid, indisvalid, pg_get_indexdef(indexrelid) FROM pg_index"
     " WHERE indexrelid::regclass::text ~ 'ix_events_nodes'"
@@ -39,6 +37,7 @@ def documented_index():
     return statement
 
 
+@pytest.mark.slow
 def test_an_upgrade_behind_pg_dump_names_it_and_waits_without_locks(
     postgres_store, postgres_url, caplog, monkeypatch
 ):

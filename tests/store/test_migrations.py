@@ -63,7 +63,6 @@ def test_each_migration_states_its_oldest_release() -> None:
     assert {script.revision for script in scripts} == set(SCHEMA_RELEASES)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("backend", ["sqlite", "postgres"])
 def test_downgrade_to_base_and_upgrade_again_gives_a_working_store(
     backend: str, tmp_path: Path, request: pytest.FixtureRequest
@@ -109,7 +108,6 @@ def test_opening_new_sqlite_file_waits_for_another_writers_lock(tmp_path: Path, 
             assert EventLog(store, "default").head().position == 0
 
 
-@pytest.mark.slow
 def test_concurrent_processes_can_create_and_append_to_one_new_file(tmp_path: Path) -> None:
     path = str(tmp_path / "new.db")
 
@@ -129,7 +127,6 @@ def test_concurrent_processes_can_create_and_append_to_one_new_file(tmp_path: Pa
     store.close()
 
 
-@pytest.mark.slow
 def test_concurrent_upgrades_of_one_database_all_succeed(bare_postgres_url: str) -> None:
     with ThreadPoolExecutor(3) as pool:
         versions = list(pool.map(upgrade_store, [bare_postgres_url] * 3))

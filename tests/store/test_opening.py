@@ -135,7 +135,6 @@ def test_a_store_without_tables_is_upgraded(sqlite_path: Path) -> None:
     store.close()
 
 
-@pytest.mark.slow
 def test_database_server_schema_is_upgraded_only_by_explicit_upgrade(bare_postgres_url: str) -> None:
     with pytest.raises(errors.SchemaOutdated, match="run `ganger db upgrade`"):
         open_store(bare_postgres_url, create=True)
@@ -154,7 +153,6 @@ def test_schema_versions_raises_for_missing_file_and_is_current_after_upgrade(tm
     assert schema_versions(path) == (REVISION, REVISION)
 
 
-@pytest.mark.slow
 def test_upgrade_tolerates_unrelated_tables_but_rejects_name_clashes(bare_postgres_url: str) -> None:
     with psycopg.connect(bare_postgres_url.replace("+psycopg", ""), autocommit=True) as connection:
         connection.execute("CREATE TABLE customers (id int)")
@@ -184,7 +182,6 @@ def test_nonexistent_database_raises_store_unavailable(postgres_url: str) -> Non
         open_store(postgres_url.replace("/ganger_", "/nothing_"), create=True)
 
 
-@pytest.mark.slow
 def test_database_with_sql_ascii_encoding_is_rejected(postgres: Postgres) -> None:
     postgres.execute("CREATE DATABASE bytes TEMPLATE template0 ENCODING 'SQL_ASCII' LOCALE 'C'")
     location = postgres.location("bytes")

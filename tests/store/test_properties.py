@@ -26,7 +26,7 @@ def split_at(items: Sequence[Draft], at: set[int]) -> list[Sequence[Draft]]:
     return [items[start:end] for start, end in pairwise(edges)]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @given(any_drafts(max_size=12), st.data())
 def test_log_has_same_events_however_appends_are_batched(
     new_log: NewLog, items: list[Draft], data: st.DataObject
@@ -114,7 +114,6 @@ def closed_store(sqlite_template: Path, tmp_path_factory: pytest.TempPathFactory
     return path
 
 
-@pytest.mark.slow
 @given(st.data())
 def test_flipped_bit_in_sqlite_file_is_detected_or_harmless(closed_store: Path, data: st.DataObject) -> None:
     """Wherever it is: in a page's header, a record's type, an index or free space. Never a traceback."""

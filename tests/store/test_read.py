@@ -126,7 +126,6 @@ def test_reads_accept_positions_beyond_64_bits(log: EventLog) -> None:
     assert [event.position for event in log.history("Pod/default/a", until=far)] == [1]
 
 
-@pytest.mark.slow
 def test_history_longer_than_a_page_is_complete_and_ordered(log: EventLog) -> None:
     count = 2 * HISTORY_PAGE + 3
     log.append([draft("a") for _ in range(count)], at=1)

@@ -64,7 +64,6 @@ def test_schema_downgrade_decompresses_lines_and_log_stays_valid(store: Store, c
     assert verify_log(log, deep=True).position == count + 1
 
 
-@pytest.mark.slow
 def test_damage_anywhere_in_a_compressed_line_is_found_at_its_position(sqlite_store: Store) -> None:
     log = observed_log(sqlite_store, 3)
     good = stored_lines(sqlite_store)[1]

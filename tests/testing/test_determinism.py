@@ -48,7 +48,6 @@ def test_log_with_many_equal_nodes_and_pods_is_deterministic(processes: Processe
     assert_deterministic(log_of(cluster), processes)
 
 
-@pytest.mark.slow
 def test_different_logs_give_different_answers(processes: Processes) -> None:
     one, other = (processes.result_hashes(log_of(MemoryCluster(node(name)))) for name in "ab")
     assert len(set(one)) == len(set(other)) == 1

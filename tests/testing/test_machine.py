@@ -80,7 +80,6 @@ def test_invariants_survive_any_order_of_events_and_configurations(shared_store:
     run_machine(ClusterMachine, shared_store)
 
 
-@pytest.mark.slow
 def test_the_test_case_of_hypothesis_runs_on_temporary_stores_and_removes_them() -> None:
     ended = []
 

@@ -5,8 +5,6 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 TWO_STATES = """
 from ganger.testing import MemoryCluster, node, pod
 
@@ -32,6 +30,7 @@ def output_of_pytest(folder, source):
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False).stdout
 
 
+@pytest.mark.slow
 def test_pytest_shows_where_two_states_differ(tmp_path):
     assert "pods['default/p'].node: 'a' != 'b'" in output_of_pytest(tmp_path, TWO_STATES)
 

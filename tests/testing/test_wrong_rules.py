@@ -18,8 +18,6 @@ from ganger.testing.strategies import actions
 from support.objects import wrong_rules as faults
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.slow
-
 UNSHRUNK = settings(SETTINGS, phases=[Phase.generate], report_multiple_bugs=False)
 COVERING_RUNS = rounds(3, full=SETTINGS.max_examples)
 
@@ -72,6 +70,7 @@ def test_printed_command_shows_rule_violation_after_the_bug_is_removed(sqlite_st
     ]
 
 
+@pytest.mark.slow
 def test_state_machine_reports_bug_that_occurs_in_only_one_run(sqlite_store, monkeypatch):
     runs = count(1)
 
@@ -90,6 +89,7 @@ def test_state_machine_reports_bug_that_occurs_in_only_one_run(sqlite_store, mon
     assert raised.group_contains(DifferenceFound, match="was queued earlier")
 
 
+@pytest.mark.slow
 def test_state_machine_covers_both_outcomes_of_each_kind_and_late_commits(sqlite_store):
     seen = Counter()
 
@@ -110,6 +110,7 @@ def test_state_machine_covers_both_outcomes_of_each_kind_and_late_commits(sqlite
     ] == []
 
 
+@pytest.mark.slow
 def test_state_machine_restarts_after_each_event_type_of_a_simulated_cluster(sqlite_store):
     seen = set()
 
@@ -126,6 +127,7 @@ def test_state_machine_restarts_after_each_event_type_of_a_simulated_cluster(sql
     assert seen == ev.PAYLOADS.keys() - only_in_real_clusters, "add a step to ganger/testing/situations.py"
 
 
+@pytest.mark.slow
 def test_machine_subclass_with_custom_actions_gets_no_built_in_scenarios(sqlite_store):
     nodes = set()
 

@@ -216,7 +216,6 @@ def in_the_run(monkeypatch: pytest.MonkeyPatch, number: int, happens: Callable[[
     return made
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("number", [1, 2, 4])
 def test_concurrent_write_during_run_commits_only_first_decision(
     number: int, context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch

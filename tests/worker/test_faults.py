@@ -75,7 +75,6 @@ def test_failing_request_does_not_affect_others_in_its_transaction(store: Store,
     _check_requests(store, ["is good", kind, "is good"])
 
 
-@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(kinds=st.lists(st.sampled_from([*KINDS, "is good"]), min_size=1, max_size=8))
 def test_exactly_the_valid_requests_succeed_in_any_mix_of_faults(

@@ -74,7 +74,6 @@ def small_cluster(kind=MemoryCluster):
     return kind(node("n", gpu=4), priority_class("low", 1), priority_class("high", 9))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_labelled_gang_starts_in_part(seed):
     random, cluster = Random(seed), small_cluster()
@@ -134,7 +133,6 @@ def waiting_gangs(state):
     return gangs
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_gangs_are_those_of_ganger_schedule(seed):
     random, cluster = Random(seed), small_cluster(WatchedCluster)

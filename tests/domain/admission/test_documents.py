@@ -240,7 +240,6 @@ def test_yaml_with_more_values_than_the_limit_is_rejected(text: str) -> None:
     assert read_documents(text, "f.yaml", most_of_yaml=1000) is not None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("items", "times", "end", "complaint"),
     [
@@ -254,7 +253,6 @@ def test_large_json_is_refused_before_it_is_parsed(items, times, end, complaint)
         values(b'{"kind": "List", "items": [' + items * times + end)
 
 
-@pytest.mark.slow
 def test_brackets_and_commas_in_strings_do_not_count_towards_limits() -> None:
     value = {"a": ['\\"[{x' * 1_000_000, "\\", "[," * 5_100_000]}
     assert values(documents.json.dumps(value)) == [value]
@@ -296,7 +294,6 @@ def assert_place(complaint: str) -> None:
     assert re.match(r"f, document \d+(, line \d+(, column \d+)?)?: ", complaint)
 
 
-@pytest.mark.slow
 def test_the_reader_works_without_libyaml(monkeypatch: pytest.MonkeyPatch) -> None:
     class Slow(yaml.SafeLoader):
         yaml_implicit_resolvers = documents._Loader.yaml_implicit_resolvers

@@ -3,8 +3,6 @@
 import gzip
 import json
 
-import pytest
-
 from ganger.domain.devices.allocator import AllocationError
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
@@ -15,7 +13,6 @@ RECORDED = SCENARIOS / "storage" / "recorded" / "allocations.jsonl.gz"
 KINDS = {"classes": "DeviceClass", "slices": "ResourceSlice", "claims": "ResourceClaim"}
 
 
-@pytest.mark.slow
 def test_allocator_matches_kubernetes_on_all_600_recorded_problems() -> None:
     problems = [json.loads(line) for line in gzip.decompress(RECORDED.read_bytes()).splitlines()]
     assert len(problems) == 600

@@ -198,7 +198,6 @@ EXTRA = [
 ]
 
 
-@pytest.mark.slow
 @given(default_clusters(min_size=10), st.lists(actions(), min_size=1, max_size=3))
 def test_decision_committed_after_concurrent_events_breaks_no_invariant(
     cluster: MemoryCluster, meanwhile: list[Action]

@@ -635,7 +635,6 @@ def test_usage_change_on_ineligible_node_changes_rack_choice_and_retries(
     assert said(story.decide(), "Pod/a-0", "Pod/b-0") == {"Pod/a-0": "bound", "Pod/b-0": "bound"}
 
 
-@pytest.mark.slow
 @given(st.integers(0, 2**32))
 def test_tree_with_rack_constraints_misses_no_retry_under_pod_churn(seed: int) -> None:
     """Two racks, each with one schedulable and one cordoned node, on which other Pods come and go."""

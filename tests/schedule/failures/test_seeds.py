@@ -9,9 +9,8 @@ from support.failing_cluster.run import simulate
 from support.failing_cluster.safety import Violation
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.slow
 
-
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", rounds([1010], full=[1002, 1003, 1006, 1007, 1010, 1012, 1015]))
 def test_seeded_failure_simulation_breaks_no_invariant(seed):
     run = simulate(seed)
@@ -19,6 +18,7 @@ def test_seeded_failure_simulation_breaks_no_invariant(seed):
     assert run.progress.made[PREEMPTION] > 0
 
 
+@pytest.mark.slow
 def test_same_seed_gives_the_same_event_log():
     first, second = (simulate(3, days=0.3).world.committed for _ in range(2))
     assert [(each.at, each.payload) for each in first] == [(each.at, each.payload) for each in second]
@@ -38,7 +38,7 @@ NOTICED_IN = {
 """By mutation: a seed that passes with all rules, and the promise that is broken without the rule."""
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(one_in=9, ci_one_in=3)
 @pytest.mark.parametrize("mutation", MUTATIONS)
 def test_simulation_fails_and_prints_seed_when_a_policy_rule_is_removed(monkeypatch, mutation):
     seed, promise = NOTICED_IN[mutation]

@@ -114,7 +114,6 @@ def test_rotated_token_file_is_reread_for_later_requests(server: ScriptedApiServ
     assert server.requests[-1].headers["authorization"] == "Bearer new"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [V1, V1BETA1])
 def test_exec_plugin_runs_once_and_its_token_is_reused(
     server: ScriptedApiServer, tmp_path: Path, version: str
@@ -130,7 +129,6 @@ def test_exec_plugin_runs_again_when_its_credentials_have_expired(
     assert shown[:3] == ["Bearer alice-1", "Bearer alice-3", "Bearer alice-4"]  # the handshake has asked, too
 
 
-@pytest.mark.slow
 def test_exec_plugin_runs_again_after_a_401_response(server: ScriptedApiServer, tmp_path: Path) -> None:
     server.answer("/api/v1/nodes", "refused/unauthorized-401", "list/nodes")
     assert set(_sent_authorizations(tmp_path, server, _plugin(tmp_path))) == {
@@ -139,7 +137,6 @@ def test_exec_plugin_runs_again_after_a_401_response(server: ScriptedApiServer, 
     }
 
 
-@pytest.mark.slow
 def test_exec_plugin_receives_cluster_info_with_provide_cluster_info(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
@@ -156,7 +153,6 @@ def test_exec_plugin_receives_cluster_info_with_provide_cluster_info(
     }
 
 
-@pytest.mark.slow
 def test_exec_plugin_receives_ca_file_as_certificate_authority_data(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:

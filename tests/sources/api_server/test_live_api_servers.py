@@ -51,7 +51,6 @@ def living(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[_Se
             yield server, write_kubeconfig(tmp_path, server.url)
 
 
-@pytest.mark.slow
 def test_nodes_pods_and_groups_of_a_live_cluster_are_imported_into_log(
     living: tuple[_Server, Path], sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:

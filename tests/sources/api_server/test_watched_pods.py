@@ -44,7 +44,6 @@ def test_fast_and_plain_pod_parsers_yield_the_same_events(keep: Keep) -> None:
     assert _events_of_both_parsers((line for line in lines if b"BOOKMARK" not in line), keep)
 
 
-@pytest.mark.slow
 def test_fast_and_plain_parsers_agree_on_pod_conditions_of_all_recordings() -> None:
     told = _events_of_both_parsers(
         _line(each["type"], each["object"])

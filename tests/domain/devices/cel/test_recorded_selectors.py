@@ -29,7 +29,6 @@ def test_selector_results_and_error_messages_match_kubernetes(case: dict[str, An
     assert [_answer(case["expression"], view) for view in VIEWS] == expected
 
 
-@pytest.mark.slow
 def test_each_cel_function_returns_the_result_recorded_from_kubernetes() -> None:
     """Rows of an expression and its recorded answer for the first device.
 

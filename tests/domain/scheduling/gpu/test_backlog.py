@@ -168,7 +168,6 @@ def calls_while_jobs_end(patch, waiting, gpus, spec, settings):
     return calls
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("gpus", "spec", "settings"),
     [

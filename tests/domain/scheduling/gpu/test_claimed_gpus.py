@@ -88,7 +88,6 @@ def test_the_victim_is_the_pod_that_claims_fewer_gpus(counts, victim):
     assert cluster.submit(job("important", 0, cpu=8000, **HIGH)).evicted() == [victim]
 
 
-@pytest.mark.slow
 def test_devices_of_failed_gang_member_stay_reserved_until_timeout():
     cluster = GpuCluster(CLASS, *dra_nodes(2)).submit(claiming("gang", 8, 2))
     cluster.submit(claiming("other", 1)).end("gang-1").run(100)

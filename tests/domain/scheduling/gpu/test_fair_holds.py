@@ -13,7 +13,6 @@ def is_bound(cluster, key):
     return cluster.state.pods[key].node is not None
 
 
-@pytest.mark.slow
 def test_node_holds_rotate_among_namespaces_despite_older_backlog():
     cluster = GpuCluster(*nodes(1), **QUICK)
     cluster.submit(*(job(f"sweep-{n}", 8, runs=100, namespace="busy") for n in range(8))).run(150)
@@ -22,7 +21,6 @@ def test_node_holds_rotate_among_namespaces_despite_older_backlog():
     assert not is_bound(cluster, "busy/sweep-4")
 
 
-@pytest.mark.slow
 def test_fair_order_ignores_gpu_usage_of_namespace_in_other_node_pool():
     cluster = GpuCluster(*nodes(2, prefix="t", pool="t"), *nodes(2, prefix="h", pool="h"), holdAfter="never")
     in_t, in_h = ({"nodeSelector": {"pool": pool}} for pool in "th")
@@ -54,7 +52,6 @@ def test_node_with_service_pod_is_held_only_if_pod_has_active_deadline(deadline,
     assert cluster.submit(job("big", 8)).run(60).held() == held
 
 
-@pytest.mark.slow
 def test_hold_overtaken_by_higher_priorities_pauses_with_growing_backoff():
     cluster = GpuCluster(*nodes(2), **QUICK).submit(job("high-0", 1, runs=30, **HIGH), job("big", 8, 2))
     for number in range(1, 25):

@@ -33,7 +33,6 @@ def queue_order(cluster):
     return [row.entity.rpartition("/")[2] for row in list_queue(cluster.state, cluster.now).waiters]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("order", "starts"), [({}, "b"), ({"order": "smallest"}, "a2")])
 def test_a_team_with_one_job_does_not_wait_for_all_jobs_of_another_team(order, starts):
     cluster = GpuCluster(*nodes(2), **order)

@@ -37,7 +37,6 @@ def spread(racks):
     return sum(len({path[:depth] for path in racks}) > 1 for depth in (1, 2, 3)), len(racks)
 
 
-@pytest.mark.slow
 @given(st.dictionaries(st.text("ab", min_size=3, max_size=3), st.integers(1, 4), min_size=1), st.data())
 def test_gang_preferring_rack_gets_narrowest_and_fewest_racks_possible(racks, data):
     own = data.draw(st.sets(st.sampled_from(sorted(racks)), max_size=2))

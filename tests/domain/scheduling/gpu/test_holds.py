@@ -23,7 +23,6 @@ def busy_cluster(count=4, **settings):
     return cluster
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "starts"), [("gpu", True), ("kube-scheduler", False)])
 def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
     settings = {"holdAfter": "20s"} if policy == "gpu" else {}
@@ -34,7 +33,7 @@ def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
     assert bool(cluster.nodes_of("big")) is starts
 
 
-@pytest.mark.slow
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("launcher", [[], [pod("launcher", group="big", restartPolicy="Never")]])
 def test_gang_starts_in_bounded_time_under_stream_of_similar_jobs(launcher):
     """The gang starts while the stream goes on, so a longer stream would change nothing."""
@@ -151,7 +150,6 @@ def no_hold_reason(cluster, name):
     )
 
 
-@pytest.mark.slow
 def test_hold_blocked_by_endless_job_expires_and_next_gang_holds():
     cluster = GpuCluster(*nodes(4), holdAfter="1m").submit(job("all", 8, 4, runs=300), job("big", 8, 4))
     cluster.run(299).submit(job("endless", 1, node="n0")).run(1).submit(job("small", 8, runs=1000))
