@@ -80,6 +80,11 @@ CHOSEN_ROUNDS = {
         ("ResourceClaim/team/fabric",),
         {"nextRunCannotStart"},
     ),
+    "a device selector ends in an error for a job that preempts": (
+        Setting("preempts a rival", ("devices", "nodes"), shape="generated"),
+        ("ResourceSlice/fabric", ("spec", "driver"), "net.example.comx"),
+        {"cannotStart"},
+    ),
     "a default limit exceeds the quota": (
         Setting("alone", ("nodes", "limits")),
         ("LimitRange/team/sizes", ("spec", "limits", 0, "default", "cpu"), "32"),

@@ -57,7 +57,8 @@ def _cause_of_attempt_error(question: Question, analysis: Analysis) -> RootCause
         return None
     fault = question.attempt.findings.fault
     if fault == TreeRule.FILTER.value:
-        return cause_of_failed_filter(question.state, question.attempt.findings.shapes[-1], question.now)
+        shapes = question.attempt.findings.shapes  # without one, only the attempt's message has the error
+        return cause_of_failed_filter(question.state, shapes[-1], question.now) if shapes else None
     return None if fault is None else cause_of_broken_tree_rule(question.state, entity, TreeRule(fault))
 
 
