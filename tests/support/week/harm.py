@@ -7,7 +7,7 @@ which the capacity last became too small for the job is to blame.
 from itertools import pairwise
 from typing import NamedTuple
 
-from support.week.truth import NEVER, TrueOperation
+from support.week.truth import NEVER, Capacity, TrueOperation
 
 STOPPED = "stopped"
 WAITS = "waits"
@@ -47,7 +47,7 @@ def possible_waits(truth):
 def possible_contributions(truth, harms):
     """Yield the earlier losses that may share the blame for `harms`.
 
-    Such a loss took places from the job, and no run started between that loss and the blamed operation.
+    Such a loss took nodes from the job, and no run started between that loss and the blamed operation.
     """
     for series in truth.series:
         subjects = {series.subject, *(job.subject for job in series.runs)}
@@ -55,7 +55,7 @@ def possible_contributions(truth, harms):
         for harm in harms:
             if harm.operation and harm.job in subjects:
                 last_start = max((each for each in starts if each < harm.operation.began), default=0)
-                losses = _lasting_losses(truth, series, last_start)
+                losses = _lasting_losses(truth, series, last_start, Capacity.places_on_nodes)
                 earlier = (each for each in losses if each.began < harm.operation.began)
                 yield from (Harm(each, harm.job, CONTRIBUTED) for each in earlier)
 
@@ -72,10 +72,10 @@ def may_follow_from_growth(truth, harm):
     )
 
 
-def _lasting_losses(truth, job, since):
+def _lasting_losses(truth, job, since, places=Capacity.places_for):
     for before, after in pairwise(truth.capacities):
         is_lasting = after.operation and after.operation.taken_back == NEVER
-        if is_lasting and after.at > since and after.places_for(job) < before.places_for(job):
+        if is_lasting and after.at > since and places(after, job) < places(before, job):
             yield after.operation
 
 

@@ -75,8 +75,10 @@ class Capacity(NamedTuple):
 
     def places_for(self, job):
         quota = self.queue_quota if job.demand.is_queued else self.gpu_quotas[job.namespace]
-        places = sum(each.places_for(job.demand) for each in self.rooms)
-        return min(places * job.demand.gpus, quota) // job.demand.gpus
+        return min(self.places_on_nodes(job) * job.demand.gpus, quota) // job.demand.gpus
+
+    def places_on_nodes(self, job):
+        return sum(each.places_for(job.demand) for each in self.rooms)
 
 
 @dataclass(eq=False)
