@@ -10,7 +10,6 @@ unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT
 # Without bytecode, each process of the tests would compile ganger again, and each run all tests.
 unexport PYTHONDONTWRITEBYTECODE
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
-export PIP_NO_DEPS := 0
 export PIP_NO_INPUT := 1
 export PIP_REQUIRE_HASHES := 0
 export PIP_REQUIRE_VIRTUALENV := 0
@@ -20,7 +19,9 @@ export PIP_USER := 0
 VERSIONS := python3.13 python3.12 python3.11
 PYTHON := $(addprefix /usr/bin/,$(VERSIONS)) $(VERSIONS) python3 python
 VENV_PYTHON := .venv/bin/python
-INSTALL := $(VENV_PYTHON) -m pip install --quiet
+# A lock file is complete. Without --no-deps, pip 23.0 looks for the newest release of a package that
+# another package requires with an extra, and fails as soon as that is newer than the locked release.
+INSTALL := $(VENV_PYTHON) -m pip install --quiet --no-deps
 PYTEST := $(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal
 COMPILE := .venv/bin/uv pip compile --quiet --upgrade --universal --fork-strategy fewest \
 	--python-version 3.11 --generate-hashes --no-header --annotation-style line
@@ -118,7 +119,7 @@ endif
 
 .venv/runtime: .venv/place requirements/runtime.lock pyproject.toml setup.py
 	@$(INSTALL) --require-hashes --requirement requirements/runtime.lock
-	@PYTHONWARNINGS=ignore $(INSTALL) --no-deps --no-build-isolation --editable .
+	@PYTHONWARNINGS=ignore $(INSTALL) --no-build-isolation --editable .
 	@$(VENV_PYTHON) -m compileall -q ganger/*/ # pip compiles all that it installs, but not what is editable
 	@touch $@
 

@@ -3,6 +3,7 @@
 import ast
 import os
 import re
+import subprocess
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
@@ -207,6 +208,15 @@ def test_lock_is_all_pins_with_hashes(lock: Path) -> None:
     text = re.sub(r"\s*#.*", "", lock.read_text())
     for entry in text.replace("\\\n", " ").splitlines():
         assert re.fullmatch(r"\S+==\S+( ; .+?)?(\s+--hash=sha256:[0-9a-f]{64})+\s*", entry), entry
+
+
+def test_make_lets_pip_resolve_nothing() -> None:
+    """Otherwise a new release on the index can break the set-up, whatever the lock files say."""
+    command = ["make", "--dry-run", "--always-make", ".venv/dev", ".venv/lock"]
+    printed = subprocess.run(command, cwd=REPO, capture_output=True, text=True, check=True).stdout
+    installations = [line for line in printed.splitlines() if "pip install" in line]
+    assert len(installations) > len(LOCKS)
+    assert [line for line in installations if "--no-deps" not in line] == []
 
 
 def test_runtime_and_dev_lock_files_pin_the_same_versions() -> None:
