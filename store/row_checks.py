@@ -11,7 +11,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 import msgspec
-from sqlalchemy import Connection, exists, select
+from sqlalchemy import Connection, ScalarSelect, exists, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
@@ -95,7 +95,6 @@ class _Examiner:
     def __init__(self, checker: RowChecker, connection: Connection) -> None:
         self._checker = checker
         self._connection = connection
-        self._stream_id = select(streams.c.id).where(streams.c.name == checker.stream).scalar_subquery()
 
     def examine(self, row: Row) -> CheckedEvent | None:
         position = row[0]
@@ -149,6 +148,11 @@ class _Examiner:
             older = self._possible_hashes_before(row.position, recompute=False)
             hashes += [chained_hash(before, line) for before in older]
         return hashes
+
+    @cached_property
+    def _stream_id(self) -> ScalarSelect[int]:
+        """Built on demand: most reads examine no row, and it would cost more than a short read."""
+        return select(streams.c.id).where(streams.c.name == self._checker.stream).scalar_subquery()
 
     @cached_property
     def _begins(self) -> int:

@@ -7,6 +7,7 @@ Pods.
 """
 
 from collections.abc import Mapping
+from copy import copy
 
 import numpy as np
 from msgspec.structs import replace
@@ -180,18 +181,17 @@ class NodeTable:
         self._recompute_stale_usage()
 
     def copy(self) -> "NodeTable":
-        copy = NodeTable()
-        copy._facts = self._facts.copy()
-        copy._pods = self._pods.copy()
-        copy._ports = self._ports.copy()
-        copy.pods_on_nodes = self.pods_on_nodes.copy()
-        copy._columns = self._columns
-        copy._empty_is_domain = self._empty_is_domain
-        copy._gpu_resources, copy.gpu_devices = self._gpu_resources, self.gpu_devices.copy()
-        copy._outdated = self._outdated
-        copy._used = self._used.copy()
-        copy._stale = self._stale.copy()
-        return copy
+        """Return an independent table. It shares the columns, which are replaced and never changed."""
+        other = copy(self)
+        other._facts = self._facts.copy()
+        other._pods = self._pods.copy()
+        other._ports = self._ports.copy()
+        other.pods_on_nodes = self.pods_on_nodes.copy()
+        other.gpu_devices = self.gpu_devices.copy()
+        other._used = self._used.copy()
+        other._stale = self._stale.copy()
+        other._usages = {}
+        return other
 
     def _rebuild_columns(self) -> None:
         """Rebuild the node arrays after a node change, preserving the usage of the remaining nodes."""

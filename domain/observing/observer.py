@@ -311,8 +311,9 @@ class Observer:
         wait = None if is_alone else self._waits.put_pod(key, pod, seen.object, at)
         if wait is not None and previous is not None:  # before the manifest that removes its gates
             yield self._wait_changed_event(key, wait)
+        has_conditions = seen.pod is None
         if previous is None or now != previous:
-            times = unlogged_pod_times(pod, seen.object, previous, has_conditions=seen.pod is None)
+            times = unlogged_pod_times(pod, seen.object, previous, has_conditions=has_conditions)
             yield from _pod_change_events(key, previous, now, body, wait, times)
             self._known[POD.name, key] = now
         if not is_alone:
@@ -324,7 +325,9 @@ class Observer:
             yield PodNominated(pod=key, uid=uid, group=group, node=nominated)
         if self._early:
             yield from self._log_deferred_event_verdict(POD.name, key, at)
-        yield from self._only_read.log_pod_status(key, pod, seen.object, at, is_new=previous is None)
+        yield from self._only_read.log_pod_status(
+            key, pod, seen.object, at, is_new=previous is None, has_conditions=has_conditions
+        )
         return key
 
     def _forget_pod(self, key: str) -> Iterator[Payload]:

@@ -81,11 +81,13 @@ class ReadObserver:
         return key, job
 
     def log_pod_status(
-        self, key: str, pod: TrimmedPod, source: Source, at: int, *, is_new: bool
+        self, key: str, pod: TrimmedPod, source: Source, at: int, *, is_new: bool, has_conditions: bool
     ) -> Iterator[ObjectObserved | ObjectGone]:
         """Yield the events that log or clear the status of a Pod with trouble or with failed conditions."""
         status, uid = extract_trouble_status(pod, source) or {}, pod.metadata.uid
-        failed = [] if "conditions" in status else extract_failed_conditions(pod, source)
+        failed = []
+        if "conditions" not in status:
+            failed = extract_failed_conditions(pod, source, has_conditions=has_conditions)
         if failed and not self._is_snapshot:
             since = _first_transition(failed, at) if is_new else at
             failed = self._lasting.conditions_to_log(key, uid, {**status, "conditions": failed}, since, at)

@@ -3,9 +3,12 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import lru_cache
 from itertools import chain
 from operator import is_
 from typing import Final, NamedTuple
+
+import msgspec
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
@@ -126,13 +129,19 @@ class OwnerChains:
 
     def _find_parent(self, node: JobNode, below: OwnerMetadata, depth: int) -> JobNode | None:
         if node.read is not None:
-            maker = OwnerMetadata.from_metadata(node.read.manifest["metadata"])
+            maker = _owners_of_job(node.read.body)
             return self.owning_job(maker, depth) if maker.owners else None
         named = (
             each for each in guess_parents_by_name(node.owner) if self._read((each.qualified, each.name))
         )
         above = below.parent_by_labels(node.owner) or next(named, None)
         return None if above is None else self._get_or_create_node(above, below, depth)
+
+
+@lru_cache(maxsize=4096)
+def _owners_of_job(body: bytes) -> OwnerMetadata:
+    """Each copy of a State, and each past moment, builds its index from mostly the same jobs."""
+    return OwnerMetadata.from_metadata(msgspec.json.decode(body)["metadata"])
 
 
 class OwnershipIndex(OwnerChains):

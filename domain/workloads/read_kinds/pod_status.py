@@ -110,12 +110,17 @@ def _stored_status(state: State, pod: Pod) -> dict[str, Any] | None:
     return None if found is None or found.uid != pod.uid else found.manifest["status"]
 
 
-def extract_failed_conditions(pod: TrimmedPod, source: Source) -> list[dict[str, Any]]:
-    """Return the trimmed failed conditions of a Pod that has not ended, and is not being deleted."""
+def extract_failed_conditions(
+    pod: TrimmedPod, source: Source, *, has_conditions: bool
+) -> list[dict[str, Any]]:
+    """Return the trimmed failed conditions of a Pod that has not ended, and is not being deleted.
+
+    `has_conditions` is false if `pod` may have been decoded without its conditions, as in a watch.
+    """
     phase, conditions = pod.status.phase or "Pending", pod.status.conditions
     if phase in TERMINAL_PHASES or pod.metadata.deletion_timestamp:
         return []
-    if conditions is None and pod.spec.node_name and not isinstance(source, dict):  # a watch skips them
+    if conditions is None and not has_conditions and pod.spec.node_name and not isinstance(source, dict):
         status = _decode_conditions(source).status
         conditions = None if status is None else status.conditions
     failed = _failed_conditions_of_pod(conditions or (), phase)

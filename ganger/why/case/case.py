@@ -12,7 +12,7 @@ from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import JobStops
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
@@ -246,6 +246,15 @@ class Case:
 
     def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
         return self.cluster.manifests_at(positions)
+
+    def namespace_metadata(self, namespace: str) -> Mapping[str, Any] | None:
+        """Return the metadata of a Namespace as it was logged; None if the State lacks that object."""
+        if (record := self.state.other_objects.get(NAMESPACE.name, {}).get(namespace)) is None:
+            return None
+        position = record.manifest
+        return self.cached_for_all_jobs(
+            lambda _: self.manifests_at([position])[position]["metadata"], (NAMESPACE.name, position)
+        )
 
     def get(self, kind: ReadKind, name: str) -> dict[str, Any] | None:
         """Return the named object in the job's namespace, or a cluster-wide one; None if it is absent."""

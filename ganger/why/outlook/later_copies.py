@@ -74,16 +74,25 @@ def users_of_nodes(case: Case) -> Users:
 
 def users_among(case: Case, bound_pods: Iterable[Pod]) -> Users:
     """Return those of `users_of_nodes` that own one of `bound_pods`."""
-    pods = (pod for pod in bound_pods if pod.deletion is None)
     users = Users([], [])
-    for job in dict.fromkeys(
-        running_job_of(case, pod) for pod in pods if pod_will_end(case, pod) or not is_pod_running(case, pod)
-    ):
+    for job in dict.fromkeys(running_job_of(case, pod) for pod in _pods_that_may_leave(case, bound_pods)):
         if will_end := job_will_end(case, job):
             users.ending.append(job)
         if not will_end or _has_pods_to_come(case.for_other_job(job)):
             users.doubtful.append(job)
     return users
+
+
+def _pods_that_may_leave(case: Case, bound_pods: Iterable[Pod]) -> Iterator[Pod]:
+    """Yield the Pods that will end or do not run. Most Pods do neither, and are examined only once."""
+    staying: set[str] = case.cached_for_all_jobs(lambda _: set(), _pods_that_may_leave)
+    for pod in bound_pods:
+        if pod.deletion is not None or pod.key in staying:
+            continue
+        if pod_will_end(case, pod) or not is_pod_running(case, pod):
+            yield pod
+        else:
+            staying.add(pod.key)
 
 
 def users_of_quota_alone(case: Case) -> list[Ref]:

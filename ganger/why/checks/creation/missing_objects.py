@@ -80,7 +80,7 @@ class NamespaceTerminatingCheck(TemplateCheck):
         record = case.state.other_objects.get(NAMESPACE.name, {}).get(case.ref.namespace)
         if record is None:
             return
-        metadata = case.manifests_at([record.manifest])[record.manifest]["metadata"]
+        metadata = case.namespace_metadata(record.key) or {}
         if record.deletion is not None or metadata.get("deletionTimestamp"):
             clause = (Ref(NAMESPACE.name, "", record.key), " is being deleted, and takes no new objects")
             yield Objection((clause,), (resubmit_remedy(case, "in another namespace"),))

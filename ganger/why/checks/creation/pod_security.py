@@ -65,9 +65,9 @@ class PodSecurityCheck(TemplateCheck):
 
 def level_in_label(case: Case, namespace: str) -> str | None:
     """Return the level that a namespace's label enforces; None without that label, or the namespace."""
-    if (record := record_of(case.state, NAMESPACE.name, namespace)) is None:
+    if (metadata := case.namespace_metadata(namespace)) is None:
         return None
-    labels = case.manifests_at([record.manifest])[record.manifest]["metadata"].get("labels") or {}
+    labels = metadata.get("labels") or {}
     level: str | None = labels.get(ENFORCE_LABEL)
     return level
 
