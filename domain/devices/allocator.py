@@ -1,8 +1,9 @@
 """The allocator: which devices the claims of a Pod get on one node.
 
 The search is depth first: claims, requests, alternatives and devices, each in their order. The devices of one
-request are a combination, never a permutation. The first whole solution is the answer. A selector which fails
-ends the search, but only if the search comes to that device.
+request are a combination, never a permutation. The first whole solution is the answer. An error in a selector
+ends the search, but only if the search comes to that device. For a request with `allocationMode: All`, the
+selectors are evaluated on every device before the search begins.
 
 For example, a node has an H100 and an A100, in that order. The first request takes any GPU, and the second
 needs an H100. The first request picks the H100, so the second finds no device. The search goes back, the

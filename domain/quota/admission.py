@@ -3,7 +3,8 @@
 The prediction asks two questions, the cheap question first:
 
 1. What would the Workload get if it were alone in a cycle (`IsolatedBids`)? If it would get nothing, it
-   waits. The answer then names the rules that protect the users of the quota from preemption.
+   waits. The answer then names the rules that protect the users of the quota from preemption, unless the
+   request exceeds all that its queue could get.
 2. What does it get among the other waiting Workloads of its cohort tree (`SimulatedCycles`)? Cycles are
    played only until it is granted quota, or its bid fails. If it loses, the answer names the Workloads that
    took the quota first, or the head of the queue that it waits behind.

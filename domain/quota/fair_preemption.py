@@ -17,9 +17,9 @@ So a Workload that must borrow never evicts from a side with a lower share than 
 `preemption.py`, needless victims are put back, and the usage is left as it was.
 
 For example, the queues `a` and `b` have equal weights and no quota, and their cohort has 8 GPUs. A Workload
-requests 2 in `a`. If `b` runs four Workloads of 2, the first strategy evicts one of them, since 2 is at most
-6. If `b` runs one Workload of 8, only the second strategy evicts it: 2 is above 0, but below 8. If each queue
-uses 4, nothing is evicted from `b`, since `a` would use 6.
+requests 2 in `a`, which has `reclaimWithinCohort: Any`. If `b` runs four Workloads of 2, the first strategy
+evicts one of them, since 2 is at most 6. If `b` runs one Workload of 8, only the second strategy evicts it: 2
+is above 0, but below 8. If each queue uses 4, nothing is evicted from `b`, since `a` would use 6.
 """
 
 from collections import deque

@@ -1,12 +1,13 @@
 """The commit check: whether a decision is still valid after the events that came after its snapshot.
 
 It is made inside the transaction that commits the decision. So no decision is committed that a newer event
-contradicts, and writers that change other objects never make the worker decide again.
+contradicts. Most changes to other objects do not make the worker decide again.
 
 The worker does not lock the log while it decides, so events can be appended meanwhile. A Decision lists the
-Pods, groups and nodes that it relies on, and each newer event is compared with those lists. No filter runs
-again. The check may refuse a decision that is still right, which costs one more attempt. It must never accept
-a decision that has become wrong. A valid decision need not be the decision that the worker would make now.
+Pods, groups and nodes that it relies on, and each newer event is compared with those lists. Some events, such
+as a new configuration, make every decision invalid. No filter runs again. The check may refuse a decision
+that is still right, which costs one more attempt. It must never accept a decision that has become wrong. A
+valid decision need not be the decision that the worker would make now.
 
 For example, a decision binds a gang without claims to the node n1. A new Pod on n1 makes the decision
 invalid, even if n1 has room for both. A new Pod on n2 does not, unless that Pod has anti-affinity or is a

@@ -5,8 +5,9 @@ chooses the entity, and `decide_for` makes the attempt. The caller commits the d
 
 An attempt places Pods on a scratch copy of the node usage, and never changes the State. Its batch begins with
 GroupAttempted, also if nothing fits. All bindings of the attempt are in that batch, so the log never has a
-part of a placement. An attempt binds or evicts, but never does both: a preemptor only gets nominated nodes,
-and a later attempt binds it.
+part of a placement. In a real cluster, or if a Pod must wait for its claims, the batch only assumes the Pod
+(PodAssumed), and the Pod is bound later. An attempt binds or evicts, but never does both: a preemptor only
+gets nominated nodes, and a later attempt binds it.
 
 For example, a node has 4 cpu, and a gang has three Pods of 2 cpu. With a minCount of 2, the batch is
 GroupAttempted and two PodBound, and the third Pod stays pending. With a minCount of 3, the same two Pods fit,

@@ -2,17 +2,18 @@
 
 Victims are chosen in units: Pods that are evicted together (`victims`). For a group, all units of lower
 priority are removed, the whole group is tried again, and the units that are not in its way can stay
-(`reprieve`). For a single Pod, the same is done on each node where preemption can help, and the node with the
-least important victims is taken. The policy `gpu` chooses in another way (`gpu/cheapest_victims`).
+(`reprieve`). For a single Pod, the same is done on each node where preemption can help, and the nodes are
+compared: first by violations of PodDisruptionBudgets, then by the importance of the victims. The policy `gpu`
+chooses in another way (`gpu/cheapest_victims`).
 
 Nothing is evicted unless a trial on a copy of the node usage has shown that the preemptor then fits. The
 result is victims and nominated nodes. It binds no Pod, since the victims use their nodes until they have
 ended.
 
-The two ways can choose different victims. For example, a Pod of priority 50 fills the node n1, and a Pod of
-priority 10 fills the equal node n2. A single Pod that needs a whole node compares both nodes, and evicts the
-Pod of priority 10. A gang with one such Pod is placed as if both nodes were empty. It gets n1, the smaller
-name, and so evicts the Pod of priority 50.
+A single Pod and a group can get different victims. For example, a Pod of priority 50 fills the node n1, and a
+Pod of priority 10 fills the equal node n2. A single Pod that needs a whole node compares both nodes, and
+evicts the Pod of priority 10. A gang with one such Pod is placed as if both nodes were empty. It gets n1, the
+smaller name, and so evicts the Pod of priority 50.
 
 Sources: kube-scheduler 1.37, framework/preemption and DefaultPreemption; KEP-5710.
 """

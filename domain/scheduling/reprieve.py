@@ -10,6 +10,7 @@ again for each unit with volumes (`PreemptorClaims`).
 The preemptor's Pods never move here, and no decision about a unit is revised. After each step, those Pods fit
 beside all units that have stayed so far. So each victim was in the way when its turn came, but the victims
 need not be few. Units whose eviction would violate a PodDisruptionBudget get their chance before all others.
+For a single Pod, the policy `gpu` passes its own order, the most costly unit first.
 
 For example, a node of 8 cpu runs Pods of 4, 2 and 2 cpu, in falling order of priority. A preemptor of 3 cpu
 leaves 5 for them. The Pod of 4 stays, which leaves 1. So both Pods of 2 are victims, although the eviction of

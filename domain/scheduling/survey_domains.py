@@ -1,10 +1,10 @@
 """The survey of topology domains: how a group comes out in each domain, and what each domain lacks.
 
 A group with a topology constraint must be tried in every domain, and a cluster can have hundreds of racks.
-But Pods of one shape fill a node the same way in any order, unless rules about other Pods apply. So the
-number of them that fit in a domain is the sum over its nodes, whichever nodes they take. From this number
-alone follows whether the group gets its minCount, and how many members are placed (`predict_outcome`). The
-members are placed for real only in the domain that is chosen.
+But Pods of one shape fill a node the same way in any order, unless they have host ports or claims, or rules
+about other Pods apply. So the number of them that fit in a domain is the sum over its nodes, whichever nodes
+they take. From this number alone follows whether the group gets its minCount, and how many members are placed
+(`predict_outcome`). The members are placed for real only in the domain that is chosen.
 
 For example, a gang needs three Pods of 3 cpu in one rack. The nodes of rack r1 have 5 and 5 cpu free, so 1 +
 1 Pods fit. The nodes of r2 have 6 and 3 free, so 2 + 1 fit. Only r2 is tried, although r1 has more free cpu.
@@ -14,8 +14,9 @@ numbers in the message of a refusal. So a change to the quorum rules of the cycl
 `predict_outcome`.
 
 The sums are a cache (`PodCapacity`), which follows the nodes that have changed. So groups after the first one
-cost about one trial, not one for each domain. A group whose members differ in shape is tried in all
-domains at once (`try_all_domains_at_once`).
+cost about one trial, not one for each domain. A group whose members differ in shape is tried in all domains
+at once, if only resources decide where they go (`can_try_all_domains_at_once`). Any other group is tried in
+each domain in turn.
 """
 
 from collections.abc import Sequence

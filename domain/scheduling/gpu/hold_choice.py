@@ -2,8 +2,8 @@
 
 `holds.py` decides whether a gang holds. This module only finds where: on the nodes that are expected to have
 room first, if no new Pod starts there. The choice is for the gang's minimum, and is whole or empty
-(`NO_ROOM`). It never counts on capacity that is kept for lost Pods. Its end is the time at which the last Pod
-in its way is expected to end, or `HAS_ROOM` if no Pod is in its way.
+(`NO_ROOM`). It leaves out the capacity for lost Pods that the caller passes as `kept`. Its end is the time at
+which the last Pod in its way is expected to end, or `HAS_ROOM` if no Pod is in its way.
 
 For example, three nodes of 8 GPUs each have one job of 1 GPU. These jobs have run for 30, 20 and 10 minutes.
 A gang needs two whole nodes. A job is expected to run as long again as it has run, so the choice is the two

@@ -1,20 +1,22 @@
 """Holds: the oldest gang that has waited `holdAfter` reserves the nodes that it needs, so that they drain.
 
 A hold is a logged decision. `State.gpu.holds` has what was decided, and all readers use it (`logged_holds`).
-`_HoldReview` computes what should be held, and `next_hold_decision` logs the first difference with an
-attempt.
+`_HoldReview` computes what should be held, and `next_hold_decision` logs the first difference, in one batch
+with an attempt of that gang.
 
 A hold leaves capacity idle, so a gang must earn it by waiting. The time that a gang has waited is its credit.
-A hold is "in time" if the credit is at least `holdFactor` times the expected time until the nodes are free.
+A hold is "in time" if the credit is at least `holdFactor` times the expected time until the nodes are free. A
+gang that Kueue has admitted may hold at once. For `holdAfter` after its admission, all its holds are in time.
 
 For example, with the default `holdAfter` of 12 hours and `holdFactor` of 4, a gang has waited 12 hours for
 one node. The job on that node has run for 2 hours, so it is expected to run 2 more (`expected_ends`). 4 times
-2 hours is within the credit, so the gang holds the node. If the job still runs 80 minutes later, 4 times its
-expected time exceeds the credit, and the hold ends. Had the job run for 5 hours, no hold would have begun. A
-hold evicts no Pod, and does not stop a higher priority.
+2 hours is within the credit, so the gang holds the node. If the job runs on for more than 80 minutes, 4 times
+its expected time exceeds the credit, and the hold ends. Had the job run for 5 hours, no hold would have
+begun. A hold evicts no Pod, and does not stop a higher priority.
 
-The review takes the gangs by priority and age. Under the order `fair`, namespaces take turns: a gang counts
-as overdue no longer than since the last holder of its namespace started. The first of these rules applies:
+The review takes the gangs by priority and age. Within a priority, gangs with some Pods on nodes go first.
+Under the order `fair`, namespaces take turns. When a holder starts, the overdue gangs of its namespace are
+ordered as if they could first hold at that moment. The first of these rules applies:
 
 1. The gang retains its nodes, or trades them for nodes that are free now, if that hold is in time. Here the
    credit counts from when the gang could first hold, so that it cannot wait behind new jobs for ever.
@@ -22,10 +24,11 @@ as overdue no longer than since the last holder of its namespace started. The fi
 2. The gang chooses among all nodes, if that hold is in time by all of its credit.
 3. The gang holds nothing, and the next gang gets its turn.
 
-Two gangs hold at once only if they compete for no node. A hold that only higher priorities block, and that
-they pass again and again, is futile. It pauses for as long as it has lasted, and that time doubles with each
-pause. Gangs with the same requests that wait behind the holder get no hold either. A gang that requests GPUs
-competes only for nodes with GPUs.
+Two gangs hold at once only if they compete for no node. A hold is futile if only higher priorities block it,
+and three jobs of a higher priority have started on its nodes. That count begins again when a Pod without a
+higher priority leaves these nodes. A futile hold pauses for as long as it has lasted, and that time doubles
+with each pause. During the pause, gangs with the same requests that wait behind the holder get no hold
+either. A gang that requests GPUs competes only for nodes with GPUs.
 
 Expected ends move with the clock, which alone must not cause a new hold in the log. So a review sees the
 State at the time of its last event, or at the last of the review's own timers that has passed since.

@@ -15,11 +15,12 @@ since the other members use their nodes in vain until then. No capacity is kept 
 service no longer wants (`wanted_pods`). A gang that has lost all its members keeps their capacity only if its
 job is known to replace them. A node that has refused the gang is kept, and another node beside it.
 
-For a gang that returns (`state/gpu/job_records`), `holdForLostMember` counts from the end of the backoff of
-its controller. After that, and after an eviction, it keeps its old nodes while its Pods wait, until its
-return ends; but none that another gang held when they were lost. If it loses all its members after its
-return, it keeps nothing. Nothing here may depend on the present holds, since those depend on the kept
-capacity.
+A gang whose owner is known returns for an hour after it loses a Pod (`state/gpu/job_records`). In that hour,
+`holdForLostMember` counts from the end of the backoff of its controller. After `holdForLostMember`, the gang
+keeps its old nodes while its Pods wait, until the hour ends. The same applies after preemption, but only if
+no member still runs. In both cases, it keeps no node that another gang held at the loss. A later loss begins
+a new hour only if the gang has run for ten minutes. If it loses all its members outside such an hour, it
+keeps nothing. Nothing here may depend on the present holds, since those depend on the kept capacity.
 """
 
 from collections import Counter

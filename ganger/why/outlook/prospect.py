@@ -1,8 +1,8 @@
 """Determines whether waiting helps a job. Every command and the metrics ask here, and no check decides it.
 
 A job that is refused or lacks quota is checked again on a copy of the cluster, on which the running jobs have
-ended. Services and stalled jobs stay. A job that uses nodes or quota, but has not started, ends there only
-if it passes the same test. No step depends on a deadline or on the level of detail.
+ended. Services and stalled jobs stay. A job that uses nodes or quota, but has not started, ends there only if
+it passes the same test. No step depends on how long the computation takes, or on the level of detail.
 
 The jobs that have not started can depend on each other, so `EndsOfOtherJobs` makes a series of copies. Each
 copy also lacks the jobs that would start on the copy before it. The series ends when no further job would
@@ -15,7 +15,8 @@ For example, a job needs 6 of a node's 8 cpu, and another job uses 4. If a servi
 on the copy, and its outlook is `waiting`. If the service uses 3, the outlook is `stuck`, although the job
 lacks cpu today in both cases.
 
-A small copy is tried first. It can only show that the job waits, and gives the same answer at a lower cost.
+For some jobs, a small copy is tried first, on which only a few jobs have ended. That copy can only show that
+the job waits, and gives the same answer at a lower cost.
 """
 
 from collections.abc import Callable, Iterator, Sequence
