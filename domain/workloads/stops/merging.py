@@ -15,7 +15,7 @@ an incident counts from the first incident of the stop, so a long series of fail
 That first incident also gives the cause, unless it is a plain eviction that a later sign shows to be a
 preemption.
 
-For example, the node of Pod `a` is lost, and Pod `b` exits with an error five minutes later. If the job has
+For example, the node of Pod `a` is lost, and Pod `b` exits with an error two minutes later. If the job has
 no other Pod, that is one stop: `b` has waited for its lost peer. If a third Pod runs on, the Pods count as
 independent, and the exit of `b` is a second stop.
 """
@@ -161,10 +161,11 @@ def merge_signs(
     incidents.extend(
         each for each in _incidents_of_job(job_signs, lives) if not is_complete or _has_hit_pods(each, index)
     )
+    running = _index_until_node_losses(index, incidents)
 
     def stops_of(incidents: Sequence[_Incident]) -> tuple[Stop, ...]:
         ordered = sorted(_with_early_node_losses(incidents), key=_incident_order)
-        groups = _group_incidents(ordered, index, has_one_pod=has_one_pod)
+        groups = _group_incidents(ordered, running, has_one_pod=has_one_pod)
         groups = [group for group in groups if over is None or group[0].at < over + _SAME_MOMENT_US]
         return tuple(_stops_of_groups(groups, index, find_preemptor))
 
@@ -179,6 +180,20 @@ def merge_signs(
     if not is_complete:
         undated |= _undated_job_stops(job_signs, stops, undated.total())
     return JobStops(stops=stops, undated=tuple(sorted(undated.items())), is_complete=is_complete)
+
+
+def _index_until_node_losses(index: _LifeIndex, incidents: Iterable[_Incident]) -> _LifeIndex:
+    """Return an index in which a Pod ends with the loss of its node, not at its later deletion."""
+    lost_at = {
+        (each.life.name, each.life.uid): each.at
+        for each in incidents
+        if each.life and each.sign.cause is StopCause.NODE_LOST and not each.is_in_place
+    }
+    if not lost_at:
+        return index
+    return _LifeIndex(
+        replace(life, ended=lost_at.get((life.name, life.uid), life.ended)) for life in index.lives
+    )
 
 
 def _incidents_of_pod(life: PodLife) -> Iterator[_Incident]:

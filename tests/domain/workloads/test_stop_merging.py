@@ -77,6 +77,19 @@ def test_signs_merge_into_stops(runs, job_signs, causes):
     assert not merged.undated
 
 
+@pytest.mark.parametrize("lost", ["a", "ab"], ids=["one node", "two nodes"])
+@pytest.mark.parametrize("has_independent_pod", [False, True])
+@pytest.mark.parametrize("exit_at", [61, 120, 240, 241, 600])
+def test_pods_on_lost_nodes_do_not_run_on_until_their_deletion(lost, has_independent_pod, exit_at):
+    """The nodes are lost at 1,000, and their Pods are deleted 300 seconds later, as by default."""
+    runs = [hit(name, 1, 1_300, "nodeLost", was_deleted=True, node_lost=1_000 * SECOND) for name in lost]
+    runs.append(run("peer", 1, 1_000 + exit_at, exited(1_000 + exit_at)))
+    if has_independent_pod:
+        runs.append(run("independent", 1))
+    causes = [stop.cause for stop in merge_signs(runs, is_complete=True).stops]
+    assert causes == (["nodeLost", FAILED] if has_independent_pod else ["nodeLost"])
+
+
 def test_the_counters_of_members_do_not_add_up():
     merged = merge_signs([run("a", 1, None, exited(90, 5)), run("b", 1, None, exited(91, 4))])
     assert [stop.ran_for for stop in merged.stops] == [None]
