@@ -59,6 +59,8 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
             return not _relies_on_pod(decision, deleted.key, deleted.group, deleted.node)
         case ev.PodBound() | ev.PodAssumed() as bound:
             return bound.node not in decision.nodes and bound.pod not in decision.pods
+        case ev.PodPlaced() as placed if placed.node in decision.nodes:
+            return False
         case ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced() as changed:
             return not _relies_on_pod(decision, changed.pod, changed.group, changed.node)
         case other if isinstance(other, ev.ObservedPayload):

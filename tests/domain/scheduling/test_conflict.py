@@ -100,6 +100,14 @@ EVENTS = {
         lambda: ev.PodBound(pod="default/alone", uid="uid-of-alone", node=OTHER),
         True,
     ),
+    "another scheduler binds a Pod to a chosen node": (
+        lambda: ev.PodPlaced(pod="default/alone", uid="uid-of-alone", node=CHOSEN),
+        False,
+    ),
+    "another scheduler binds a Pod elsewhere": (
+        lambda: ev.PodPlaced(pod="default/alone", uid="uid-of-alone", node=OTHER),
+        True,
+    ),
     "another Pod is nominated": (
         lambda: ev.PodNominated(pod="default/alone", uid="uid-of-alone", node=CHOSEN),
         True,
