@@ -55,6 +55,10 @@ class HurtJob(ChangesPart, frozen=True, kw_only=True):
     """For a job with no change to blame: the untested changes since its last good run."""
     unrecorded_kinds: tuple[str, ...] = ()
     """For a job with no change to blame: the kinds that bear on its cause, and that the record lacks."""
+    joint_harm: JobHarm | None = None
+    """For the harm `contributed`: the harm that the operations have caused together."""
+    together_with: tuple[int, ...] = ()
+    """For the harm `contributed`: the positions of the blamed operations that the reader may see."""
 
 
 class ListedOperation(ChangesPart, frozen=True, kw_only=True):

@@ -66,7 +66,7 @@ class _Account:
     def add_contribution(self, victim: Victim) -> None:
         """The victim's first remedy is left to the operation that is blamed."""
         if not any((victim.job, harm) in self.victims for harm in JobHarm):
-            self.add(victim._replace(harm=JobHarm.CONTRIBUTED, first_remedy=None))
+            self.add(victim._replace(harm=JobHarm.CONTRIBUTED, joint_harm=victim.harm, first_remedy=None))
 
     def is_blamed(self) -> bool:
         return any(harm is not JobHarm.CONTRIBUTED for _, harm in self.victims)
@@ -440,6 +440,8 @@ def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = Fa
     if with_remedy and victim.first_remedy is not None:
         with search.examining(victim.job):
             remedy = victim.first_remedy(search.new_budget())
+    blamed = () if victim.joint_harm is None else victim.operations
+    positions = (render_operation(each, audience).position for each in blamed)
     return HurtJob(
         job=victim.job.subject,
         harm=victim.harm,
@@ -449,6 +451,8 @@ def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = Fa
         tested=victim.untested is None,
         suspects=render_changes(victim.suspects, audience),
         unrecorded_kinds=tuple(victim.unrecorded_kinds),
+        joint_harm=victim.joint_harm,
+        together_with=tuple(filter(None, positions)),
     )
 
 

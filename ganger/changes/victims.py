@@ -35,6 +35,8 @@ class Victim(NamedTuple):
     """The blame, if no trial has tested it. Its changes are only suspects unless they are in `operations`."""
     unrecorded_kinds: Sequence[str] = ()
     contributors: Sequence[Change] = ()
+    joint_harm: JobHarm | None = None
+    """For the harm `CONTRIBUTED`: the harm for which `operations` are blamed."""
 
     @property
     def suspects(self) -> Blame:

@@ -2,7 +2,6 @@
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
-from itertools import product
 from typing import Final, NamedTuple
 
 from ganger.changes.items import (
@@ -29,7 +28,6 @@ _HARM_SENTENCES: Final = {
     JobHarm.NEXT_RUN: ("the next run of {} cannot start", "the next runs of {} cannot start"),
     JobHarm.IF_SUBMITTED_AGAIN: ("{} cannot start if submitted again", "{} cannot start if submitted again"),
     JobHarm.WAITS: ("{} waits because of this change", "{} wait because of this change"),
-    JobHarm.CONTRIBUTED: ("together with another change, it hurt {}",) * 2,
 }
 """The sentence for one job, and for several jobs."""
 
@@ -58,8 +56,13 @@ class SameHarm(NamedTuple):
     def describe_harm(self, *, names_all: bool = False) -> str:
         """Return `ml/a, ml/b cannot start`. Of many jobs, it names the first few."""
         keys = [Ref.parse(each).key for each in self.subjects]
-        sentence = by_count(len(keys), *_HARM_SENTENCES[self.first.harm])
-        return sentence.format(", ".join(keys) if names_all else first_few(keys, _MOST_NAMES))
+        sentence = by_count(len(keys), *_HARM_SENTENCES[self.first.joint_harm or self.first.harm])
+        harm = sentence.format(", ".join(keys) if names_all else first_few(keys, _MOST_NAMES))
+        if self.first.joint_harm is None:
+            return harm
+        positions = [str(each) for each in self.first.together_with]
+        others = f"{by_count(len(positions), 'change', 'changes')} {first_few(positions)}"
+        return f"together with {others if positions else 'another change'}: {harm}"
 
 
 class Suspicion(NamedTuple):
@@ -80,17 +83,23 @@ def group_by_harm(operation: ListedOperation) -> list[SameHarm]:
 
 
 def _by_harm(hurt: Sequence[HurtJob]) -> list[SameHarm]:
-    keys = product(JobHarm, (True, False))
-    groups = ([each for each in hurt if (each.harm, each.tested) == key] for key in keys)
-    return [SameHarm(jobs) for jobs in groups if jobs]
+    order = list(JobHarm)
+
+    def sort_key(job: HurtJob) -> tuple[int, int, bool]:
+        return order.index(job.harm), order.index(job.joint_harm or job.harm), not job.tested
+
+    groups: dict[object, list[HurtJob]] = {}
+    for job in sorted(hurt, key=sort_key):
+        groups.setdefault((job.harm, job.tested, job.joint_harm, job.together_with), []).append(job)
+    return [SameHarm(jobs) for jobs in groups.values()]
 
 
 def group_by_cause(operation: ListedOperation) -> list[SameHarm]:
     """Like `group_by_harm`, but the jobs of a group also share their cause and their remedy."""
     groups: dict[object, list[HurtJob]] = {}
-    for same in group_by_harm(operation):
+    for number, same in enumerate(group_by_harm(operation)):
         for job in same.jobs:
-            groups.setdefault((job.harm, job.tested, job.cause, job.remedy), []).append(job)
+            groups.setdefault((number, job.cause, job.remedy), []).append(job)
     return [SameHarm(jobs) for jobs in groups.values()]
 
 

@@ -5,9 +5,11 @@ from random import Random
 
 import pytest
 
+import ganger
 from ganger.changes.listing import list_changes
 from ganger.changes.wording import ChangesWording, group_by_harm
 from ganger.testing.manifests import group, node, pod
+from support.paths import DATA
 from support.questions.creating import job, spec_of, thing
 from support.running.changing_cluster import DAY_US, ChangingCluster
 from support.suite.rounds import rounds
@@ -64,7 +66,7 @@ def test_the_earlier_of_two_losses_is_a_lesser_harm_and_only_of_its_own_period(s
     answer = list_changes(record.cluster)
 
     assert [same.describe() for each in answer.operations for same in group_by_harm(each)] == [
-        "together with another change, it hurt default/train",
+        f"together with change {answer.operations[1].position}: default/train cannot start",
         "default/train cannot start",
     ]
     assert (
@@ -72,6 +74,16 @@ def test_the_earlier_of_two_losses_is_a_lesser_harm_and_only_of_its_own_period(s
     )
     record.wait(2 * DAY_US)
     assert len(list_changes(record.cluster).earlier_operations) == 1
+
+
+def test_a_contribution_keeps_the_harm_of_each_job():
+    with ganger.open(DATA / "changes/kueue-night.jsonl.zst") as cluster:
+        (operation,) = cluster.changes(position=1122).operations
+
+    assert [same.describe() for same in group_by_harm(operation)] == [
+        "together with change 1124: frontier/run-2 cannot start",
+        "together with change 1124: frontier/run-1 cannot start if submitted again",
+    ]
 
 
 def test_a_change_that_a_harmful_change_has_overwritten_has_not_contributed(sqlite_store):
