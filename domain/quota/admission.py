@@ -186,17 +186,16 @@ def find_protected_workloads(draft: QuotaDraft, need: QuotaNeed) -> tuple[Protec
             return "withinClusterQueue" if holder.queue == own else "reclaimWithinCohort"
         if draft.is_queue_inactive(holder.queue):
             return "stopped"
+        must_borrow = holder.queue != own and not (fair or by_right[holder.queue])
+        if must_borrow and need.queue.borrow_within_cohort == "Never":
+            return "mustBorrow"  # no priority would help
         if not need.may_preempt(holder, policy):
             return "priority"
         if holder.queue == own:
             return "notEnough"
         if fair:
             return "notEnough" if within_quota else "fairShare"
-        return (
-            "notEnough"
-            if by_right[holder.queue] or may_preempt_while_borrowing(need, holder)
-            else "mustBorrow"
-        )
+        return "mustBorrow" if must_borrow and not may_preempt_while_borrowing(need, holder) else "notEnough"
 
     keys_by_rule: dict[tuple[ProtectionRule, str], list[str]] = {}
     for queue in sorted(tree.queues_under(tree.path_to_root(own)[-1]), key=lambda one: (one != own, one)):

@@ -101,6 +101,7 @@ def test_admit_names_the_quota_limit_that_caps_the_workload(things, limit):
         (queue("a", 4, reclaim_within_cohort="LowerPriority"), queue("b", 2), "priority"),
         (queue("a", 4, reclaim_within_cohort="Any"), queue("b", 2, stop_policy="Hold"), "stopped"),
         (queue("a", 3, reclaim_within_cohort="Any"), queue("b", 2), "mustBorrow"),
+        (queue("a", 3, reclaim_within_cohort="LowerPriority"), queue("b", 2), "mustBorrow"),
         (queue("a", 2, reclaim_within_cohort="Any"), queue("b", 4), "withinQuota"),
     ],
 )
