@@ -30,7 +30,7 @@ from ganger.audit.story.wait_ends import (
     operations_that_ended,
 )
 from ganger.domain.findings.changes import Operation
-from ganger.domain.findings.codes import Code
+from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import render_finding
@@ -226,6 +226,8 @@ def _creation_time(step: StoryStep) -> int | None:
 
 
 def _may_wait_for_other_jobs(cause: Finding) -> bool:
+    if cause.has(Trait.BEHIND_OTHERS):
+        return False  # the job ahead of it lacks the resources, and the cause names that job
     is_in_line = cause.status is Effect.WAITS and cause.stage in (Stage.QUEUE, Stage.SCHEDULING)
     return cause.is_contention or cause.is_unmodelled or is_in_line
 

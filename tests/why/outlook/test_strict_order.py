@@ -40,3 +40,11 @@ def test_a_job_that_is_only_behind_the_head_names_no_stalled_job_of_another_queu
         answer = cluster.why("job/speech/tiny", at="2027-01-03T15:39:45Z")
     assert answer.findings[0].code == "queue.behindAnother"
     assert "badimg" not in repr(answer)
+
+
+def test_the_story_of_a_job_behind_the_head_blames_no_user_of_resources_that_it_did_not_lack():
+    with ganger.open(DATA / "changes/kueue-night.jsonl.zst") as cluster:
+        behind, without_quota, *_ = cluster.story("job/speech/tiny").items
+    assert "StrictFIFO" in repr(behind)
+    assert "asr" not in repr(behind)
+    assert "Job big used the needed resources" in repr(without_quota)
