@@ -132,6 +132,7 @@ class Code:
     QUEUE_HAS_QUOTA: Final = _declare("queue.hasQuota", Trait.SEEMS_TO_FIT)
     QUEUE_NO_FLAVOR: Final = "queue.noFlavor"
     QUEUE_NO_RECLAIM: Final = "queue.noReclaim"
+    QUEUE_NOT_ADMITTED: Final = "queue.notAdmitted"
     QUEUE_NOT_JUDGED: Final = "queue.notJudged"
     QUEUE_NOT_RELEASED: Final = _declare("queue.notReleased", Trait.AWAITS_PROGRAM)
     QUEUE_OVER_LIMIT: Final = _declare("queue.overLimit", Trait.LACKS_ROOM_BEFORE_NODES, Trait.OF_GANG_QUEUE)

@@ -76,13 +76,29 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
             ranked.append((_remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0]), remedy))
     remedies = [each for _, each in sorted(ranked, key=lambda each: each[0])]
     if not all(each.is_detail for each in remedies):
-        return remedies
+        of_headline = [each for _, each in ranked[: len(findings[0].remedies)]]
+        return _with_step_for_headline(remedies, of_headline, findings[0].code)
     # With nothing better, the answer shows what is not enough, or else a smaller job.
     shown = [each for each in remedies if not _stops_work_but_rivals_gain(each)]
     return [
         *(replace(each, is_detail=False) for each in shown),
         *filter(_stops_work_but_rivals_gain, remedies),
     ]
+
+
+def _with_step_for_headline(ranked: list[Remedy], of_headline: Sequence[Remedy], code: str) -> list[Remedy]:
+    """Show a remedy that only lifts the headline's cause, unless a shown remedy is tested or for that cause.
+
+    With two missing objects, creating the first is not enough, and creating the second may be untested.
+    """
+    shown = [each for each in ranked if not each.is_detail]
+    if any(each.proved or each.then_waits or each in of_headline for each in shown):
+        return ranked
+    lifting = (each for each in ranked if each in of_headline and each.remaining_code not in (None, code))
+    if (step := next((each for each in lifting if not _stops_running_work(each)), None)) is None:
+        return ranked
+    hidden = (each for each in ranked if each.is_detail and each is not step)
+    return [*shown, replace(step, is_detail=False), *hidden]
 
 
 def _reveals_refusal(remedy: Remedy, findings: Sequence[Finding]) -> bool:

@@ -15,6 +15,7 @@ from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity
 from ganger.domain.workloads.creation.refusals import (
     CreationRefusal,
     is_duplicate_creation,
+    merge_repeated_refusals,
     parse_creation_refusal,
     refusal_in_status,
 )
@@ -117,4 +118,6 @@ def events_of_job(state: State, job: JobView, uid: str) -> list[Quoted]:
     """Return the Events about the object with `uid` in the namespace of `job`, the newest first."""
     every = events_about(state, job.ref.namespace, uid)
     children = [part.ref for part in job.parts[1:]] if every else []
-    return [each for each in every if not is_duplicate_creation(each.message, children)]
+    return merge_repeated_refusals(
+        each for each in every if not is_duplicate_creation(each.message, children)
+    )

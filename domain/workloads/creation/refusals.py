@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
@@ -98,6 +100,17 @@ def parse_creation_refusal(said: Quoted) -> CreationRefusal | None:
             words = {name: word for name, word in found.groupdict().items() if word}
             return CreationRefusal(code, said, words)
     return CreationRefusal(Code.CREATION_REFUSED, said, {})
+
+
+def merge_repeated_refusals(newest_first: Iterable[Quoted]) -> list[Quoted]:
+    """Join the Events that differ only in the name of the refused Pod, which is new at each try."""
+    merged: dict[object, Quoted] = {}
+    for index, said in enumerate(newest_first):
+        *before, error = _POD_REFUSED.split(said.message, maxsplit=1)
+        key = (said.by, said.reason, error) if before else index
+        newest = merged.get(key, said)
+        merged[key] = replace(newest, since=min(newest.since, said.since))
+    return list(merged.values())
 
 
 def may_report_refusal(stored: bytes) -> bool:

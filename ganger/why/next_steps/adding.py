@@ -71,9 +71,14 @@ def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> lis
 
 
 def _with_specific_steps(case: Case, finding: Finding) -> Finding:
-    """Add the advice on Pod slots or claims. That for a missing StorageClass replaces vaguer advice."""
+    """Add the advice on Pod slots or claims. That for a missing StorageClass replaces vaguer advice.
+
+    It is about one claim. So if several classes are missing, the advice that names them all stays instead.
+    """
     steps = _pod_slot_or_volume_steps(case, finding)
-    if steps and len(finding.absent) == 1 and finding.absent[0].startswith("StorageClass "):
+    if steps and finding.absent and all(each.startswith("StorageClass ") for each in finding.absent):
+        if len(finding.absent) > 1:
+            return finding
         kept = tuple(each for each in finding.remedies if each.kind != Fix.CREATE_OBJECT or each.edits)
         finding = replace(finding, remedies=kept)
     return _append_steps(case, finding, steps)

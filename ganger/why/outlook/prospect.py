@@ -40,6 +40,7 @@ from ganger.why.checks.awaited.idle_holders import is_new_gang_without_pods
 from ganger.why.checks.awaited.stalled_jobs import describe_job_time_limit, diagnose_stalled_job
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.scheduling.missing_members import gang_larger_than_job
 from ganger.why.checks.started import enough_pods_are_bound
 from ganger.why.checks.submitted_job import (
     case_once_submitted,
@@ -191,7 +192,7 @@ def findings_left_for_job_alone(after: Case, before: Sequence[Finding]) -> list[
 def findings_left(after: Case, before: Sequence[Finding]) -> list[Finding]:
     submitted = case_once_submitted(case_with_claims_retried(after))
     left = [*unexplained_kueue_refusals(after, before), *findings_of(submitted)]
-    if submitted.job.missing:
+    if submitted.job.missing and gang_larger_than_job(submitted) is None:
         return [each for each in left if each.code != Code.SCHEDULING_MINIMUM]
     if after.job.missing:
         return left

@@ -15,7 +15,7 @@ from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Blame, BlamedHarm
 from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Stage
+from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.harm import ranked_remedies
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Harm
@@ -442,7 +442,7 @@ def _with_remedies_unproved(finding: Finding) -> Finding:
 
 
 def _needs_remedy_search(finding: Finding) -> bool:
-    if (finding.code, finding.status) == (Code.SCHEDULING_MINIMUM, Effect.WOULD_BLOCK):
+    if finding.code == Code.SCHEDULING_MINIMUM and Code.QUEUE_NOT_ADMITTED in finding.ends_with:
         return False  # its queue counts the members, and has no minCount to change
     if finding.has(Trait.NOT_LIFTED_BY_ROOM) or finding.code == Code.SCHEDULING_NODE_COMING:
         return False

@@ -40,7 +40,7 @@ class QueueMessageCheck(Check):
     codes = (
         Code.QUEUE_QUOTA_EXCEEDED,
         Code.QUEUE_DEACTIVATED,
-        "queue.notAdmitted",
+        Code.QUEUE_NOT_ADMITTED,
         Code.QUEUE_NOT_RELEASED,
         Code.QUEUE_NOT_JUDGED,
     )
@@ -90,7 +90,7 @@ def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystem
         found = _waits_in_queue_finding(
             unit,
             system,
-            "queue.notAdmitted",
+            Code.QUEUE_NOT_ADMITTED,
             f"{name} found too little free capacity in the cluster",
             Effect.WAITS,
         )
@@ -101,11 +101,12 @@ def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystem
     if (quorum := unit.logged_analysis.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(
-            _waits_in_queue_finding(unit, system, "queue.notAdmitted", why), summary=("it has too few Pods",)
+            _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_ADMITTED, why),
+            summary=("it has too few Pods",),
         )
     if unit.is_fork and system.schedules and not _last_refusal_message(unit):
         return _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
-    return replace(_waits_in_queue_finding(unit, system, "queue.notAdmitted", why), is_unmodelled=True)
+    return replace(_waits_in_queue_finding(unit, system, Code.QUEUE_NOT_ADMITTED, why), is_unmodelled=True)
 
 
 def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | None:

@@ -16,15 +16,17 @@ from ganger.domain.kube.kinds import POD, WORKLOAD
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
-from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
 from ganger.why.case.kueue.stored import is_finished_or_remote, is_workload_admitted
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
+from ganger.why.checks.scheduling.missing_members import (
+    explain_minimum_above_job_size,
+    gang_larger_than_job,
+    with_cause_of_missing_members,
+)
 from ganger.why.checks.scheduling.unplaced_pods import (
     blocking_group_of,
     create_missing_objects_remedies,
@@ -43,6 +45,7 @@ class NotAttemptedCheck(Check):
     - `scheduling.gates`: Pods have `schedulingGates` that belong to no known queue.
     - `scheduling.minimum`: A gang has fewer Pods than its minimum, or a tree of groups has too few complete
       groups. If a group of the same Workload names an absent parent, ganger proposes to correct that name.
+      A `minCount` above the Pods that its only job wants is named before these Pods exist.
     - `scheduling.refusedTopology`: The gang requires a topology that ganger cannot honour.
       See docs/reference/scheduler.md#topology.
     - `scheduling.missingGroup`: The Pods' PodGroup, or its parent, does not exist. In Kubernetes 1.35, their
@@ -62,6 +65,8 @@ class NotAttemptedCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
+        if not case.job.pending and (gang := gang_larger_than_job(case)) is not None:
+            yield _too_few_pods_ahead_finding(case, gang)
         if unit is None:
             return
         if unit.scheduling_state is SchedulingState.GATED:
@@ -85,7 +90,13 @@ class NotAttemptedCheck(Check):
             if quorum is not None and quorum.created and describe_min_count_shortfall(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
                 found = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (exist,))
-                yield replace(found, status=Effect.WOULD_BLOCK, ends_with=("queue.notAdmitted",))
+                yield replace(found, status=Effect.WOULD_BLOCK, ends_with=(Code.QUEUE_NOT_ADMITTED,))
+
+
+def _too_few_pods_ahead_finding(case: Case, gang: Group) -> Finding:
+    summary = ("its gang needs more Pods than it creates",)
+    finding = Finding(code=Code.SCHEDULING_MINIMUM, status=Effect.WOULD_BLOCK, summary=summary, clauses=())
+    return explain_minimum_above_job_size(case, gang, finding)
 
 
 def _empty_group_findings(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
@@ -153,8 +164,8 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
         return finding
     if 0 < _lacking_member_count(unit, unit.group) <= sum(role.number for role in case.job.missing):
         return replace(finding, ends_with=(Stage.CREATION,))
-    finding = _with_cause_of_missing_members(case, unit.group, finding)
-    return _explain_minimum_above_job_size(case, unit.group, finding)
+    finding = with_cause_of_missing_members(case, unit.group, finding)
+    return explain_minimum_above_job_size(case, unit.group, finding)
 
 
 def _missing_claim_finding(case: Case, unit: SchedulingUnit, gate: str) -> Finding:
@@ -229,42 +240,8 @@ def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group,
         unit, Code.SCHEDULING_MINIMUM, summary, describe(group), *cause.clauses[1:], *above
     )
     if group.kind == POD_GROUP:
-        return _with_cause_of_missing_members(case, group, finding)
+        return with_cause_of_missing_members(case, group, finding)
     return _with_missing_children(case, group, finding)
-
-
-def _with_cause_of_missing_members(case: Case, group: Group, finding: Finding) -> Finding:
-    """Add the finding of another Job that has not created its Pods of `group`, with its remedies.
-
-    These are not tested: a copy of the cluster creates no Pods for another job.
-    """
-    if not case.level or case.shared is not None:
-        return finding
-    from ganger.why.checks.runner import findings_of
-
-    own = {part.ref for part in case.job.parts}
-    for job in _jobs_naming_group(case, group):
-        findings = () if job in own else findings_of(case.for_other_job(job))
-        for cause in findings:
-            if cause.is_blocking and cause.stage in (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION):
-                clause = (job, " has not created the missing Pods: ", *cause.summary)
-                facts = (each for each in cause.facts if each != cause.summary)
-                remedies = tuple(replace(each, edits=()) for each in cause.remedies)
-                finding = finding.with_clauses_after_first([clause, *facts])
-                return replace(
-                    finding, said=cause.said or finding.said, agrees=cause.agrees, remedies=remedies
-                )
-    return finding
-
-
-def _jobs_naming_group(case: Case, group: Group) -> Iterator[Ref]:
-    """Yield the Jobs that lack Pods, and whose template puts them into `group`."""
-    for manifest in case.objects(BatchJobReader.declared):
-        template = (manifest.get("spec") or {}).get("template") or {}
-        named = (template.get("spec") or {}).get("schedulingGroup") or {}
-        job = Ref(BatchJobReader.declared.kind.name, group.namespace, manifest["metadata"]["name"])
-        if named.get("podGroupName") == group.name and case.for_other_job(job).job.missing:
-            yield job
 
 
 def _with_missing_children(case: Case, parent: Group, finding: Finding) -> Finding:
@@ -318,44 +295,6 @@ def _correct_parent_remedy(orphans: list[Group], parent: Group) -> Remedy:
         edits=(RecreateObjects((), tuple((each.kind, each.key) for each in orphans), set_parent),),
         subjects=tuple(each.subject for each in orphans),
     )
-
-
-def _explain_minimum_above_job_size(case: Case, group: Group, finding: Finding) -> Finding:
-    """Name the two fields that disagree if the gang's minimum exceeds the job's number of Pods."""
-    job = case.job
-    if not job.parts or job.missing:
-        return finding
-    has = case.state.members_of(group.key).created_count
-    if not 0 < has < group.min_count:
-        return finding
-    top = job.parts[0]
-    source = describe_minimum_source(case, group)
-    if not (source or group.foreign):
-        source = ("minCount of ", Ref.parse(group.subject))
-    field = _size_field_of(top)
-    size = (f"{field} of " if field else "", top.ref, f" {'is' if field else 'wants only'} {job.wanted}")
-    if source and job.wanted is not None and job.wanted < group.min_count:
-        finding = replace(
-            finding, clauses=(*finding.clauses, (*source, f" is {group.min_count}, but ", *size))
-        )
-    change = Remedy(kind=Fix.MATCH_SIZES, phrase=(), subjects=(group.subject,), after=str(has))
-    if (lower := lower_minimum_at_source_remedy(case, change)) is None:
-        return finding
-    more = (f"raise {field or 'the replicas'} of ", top.ref, f" by {group.min_count - has}")
-    return replace(
-        finding,
-        remedies=(
-            replace(lower, phrase=("if no other job joins it, ", *lower.phrase)),
-            Remedy(kind=Fix.MATCH_SIZES, phrase=more),
-        ),
-    )
-
-
-def _size_field_of(job: JobPart) -> str:
-    """Return the field of the job's spec that has its number of Pods; empty if no single field has it."""
-    spec, roles = (job.manifest or {}).get("spec") or {}, job.facts.roles if job.facts else ()
-    wanted = sum(role.number for role in roles)
-    return next((each for each in ("parallelism", "completions", "replicas") if spec.get(each) == wanted), "")
 
 
 def _not_tried_finding(unit: SchedulingUnit, code: str, summary: Phrase, *clauses: Phrase) -> Finding:

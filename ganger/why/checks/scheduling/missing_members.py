@@ -1,0 +1,127 @@
+"""Why a gang lacks members: a job has not created them, or no job will ever create enough of them."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.objects import Group
+from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.undeclared_kinds import job_kinds_in
+from ganger.why.case.case import Case
+from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
+
+
+def with_cause_of_missing_members(case: Case, group: Group, finding: Finding) -> Finding:
+    """Add the finding of another Job that has not created its Pods of `group`, with its remedies.
+
+    These are not tested: a copy of the cluster creates no Pods for another job.
+    """
+    if not case.level or case.shared is not None:
+        return finding
+    from ganger.why.checks.runner import findings_of
+
+    own = {part.ref for part in case.job.parts}
+    for job in _jobs_naming_group(case, group):
+        findings = () if job in own else findings_of(case.for_other_job(job))
+        for cause in findings:
+            if cause.is_blocking and cause.stage in (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION):
+                clause = (job, " has not created the missing Pods: ", *cause.summary)
+                facts = (each for each in cause.facts if each != cause.summary)
+                remedies = tuple(replace(each, edits=()) for each in cause.remedies)
+                finding = finding.with_clauses_after_first([clause, *facts])
+                return replace(
+                    finding, said=cause.said or finding.said, agrees=cause.agrees, remedies=remedies
+                )
+    return finding
+
+
+def _jobs_naming_group(case: Case, group: Group) -> Iterator[Ref]:
+    """Yield the Jobs that lack Pods, and whose template puts them into `group`."""
+    for manifest in case.objects(BatchJobReader.declared):
+        template = (manifest.get("spec") or {}).get("template") or {}
+        named = (template.get("spec") or {}).get("schedulingGroup") or {}
+        job = Ref(BatchJobReader.declared.kind.name, group.namespace, manifest["metadata"]["name"])
+        if named.get("podGroupName") == group.name and case.for_other_job(job).job.missing:
+            yield job
+
+
+def gang_larger_than_job(case: Case) -> Group | None:
+    """Return the PodGroup whose minCount the job would not reach even with its missing Pods, if any.
+
+    A copy may lack the other jobs of a gang, so there this must hold in the original cluster, too.
+    """
+    group = _group_of_missing_pods(case)
+    if group is None or _count_possible_members(case, group) >= group.min_count:
+        return None
+    if case.forked_at is not None and not (case.original and gang_larger_than_job(case.original)):
+        return None
+    return None if _is_named_by_other_job(case, group) else group
+
+
+def _group_of_missing_pods(case: Case) -> Group | None:
+    """Return the existing PodGroup that the templates of all missing Pods name."""
+    templates = (ManifestSection(role.template or {}) for role in case.job.missing)
+    names = {each.at("spec", "schedulingGroup").text("podGroupName") for each in templates}
+    return case.state.groups.get(f"{case.ref.namespace}/{names.pop()}") if len(names) == 1 else None
+
+
+def _count_possible_members(case: Case, group: Group) -> int:
+    """Count the members of `group`, with the Pods that the job has yet to create."""
+    job, members = case.job, case.state.members_of(group.key)
+    if not job.missing:
+        return members.created_count
+    missing = sum(role.number for role in job.missing)
+    return max(members.created_count + len(members.foreign) + missing, job.wanted or 0)
+
+
+def _is_named_by_other_job(case: Case, group: Group) -> bool:
+    """Whether a template of another job, of any kind, may put Pods into `group`."""
+    own = {part.uid for part in case.job.parts}
+    field = f'"podGroupName":"{group.name}"'.encode()
+    return any(
+        field in job.body and job.uid not in own and job.key.startswith(f"{group.namespace}/")
+        for kind in job_kinds_in(case.state)
+        for job in case.state.read_objects.get(kind, {}).values()
+    )
+
+
+def explain_minimum_above_job_size(case: Case, group: Group, finding: Finding) -> Finding:
+    """Name the two fields that disagree if the gang's minimum exceeds the job's number of Pods."""
+    job = case.job
+    if not job.parts or (job.missing and gang_larger_than_job(case) is None):
+        return finding
+    has = _count_possible_members(case, group)
+    if not 0 < has < group.min_count:
+        return finding
+    top = job.parts[0]
+    source = describe_minimum_source(case, group)
+    if not (source or group.foreign):
+        source = ("minCount of ", Ref.parse(group.subject))
+    field = _size_field_of(top)
+    size = (f"{field} of " if field else "", top.ref, f" {'is' if field else 'wants only'} {job.wanted}")
+    if source and job.wanted is not None and job.wanted < group.min_count:
+        finding = replace(
+            finding, clauses=(*finding.clauses, (*source, f" is {group.min_count}, but ", *size))
+        )
+    change = Remedy(kind=Fix.MATCH_SIZES, phrase=(), subjects=(group.subject,), after=str(has))
+    if (lower := lower_minimum_at_source_remedy(case, change)) is None:
+        return finding
+    more = (f"raise {field or 'the replicas'} of ", top.ref, f" by {group.min_count - has}")
+    return replace(
+        finding,
+        remedies=(
+            replace(lower, phrase=("if no other job joins it, ", *lower.phrase)),
+            Remedy(kind=Fix.MATCH_SIZES, phrase=more),
+        ),
+    )
+
+
+def _size_field_of(job: JobPart) -> str:
+    """Return the field of the job's spec that has its number of Pods; empty if no single field has it."""
+    spec, roles = (job.manifest or {}).get("spec") or {}, job.facts.roles if job.facts else ()
+    wanted = sum(role.number for role in roles)
+    return next((each for each in ("parallelism", "completions", "replicas") if spec.get(each) == wanted), "")
