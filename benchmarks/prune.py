@@ -1,6 +1,7 @@
 """A prune of an old and a young `job_record`, and the answers of a read-only server right after it.
 
 No writer runs, so the server has only the caches that the prune has left. Costs are CPU times on SQLite.
+They are taken once the server has verified the log, or the old log's requests would be charged for that.
 """
 
 import time
@@ -32,6 +33,7 @@ _FIRST_CUT: Final = 15_000
 """The earlier events fill the cluster. The prune that removes them is not measured."""
 _YOUNG_EVENTS: Final = YOUNG_EVENTS + 2 * PRUNED_EVENTS
 """After all prunes, the young log still has a day."""
+_ALL_VERIFIED: Final = b'ganger_log_unverified_events{cluster="default"} 0.0'
 _PRUNE: Final = f"a prune of {PRUNED_EVENTS:,} events"
 
 
@@ -70,6 +72,12 @@ class _ServedRecord:
         self._cluster = Cluster.open(store, log.stream, clock=SystemClock())
         prune(self._cluster, _FIRST_CUT)
         self._server_pid, self._port = stack.enter_context(serving(location, "--read-only"))
+        while not self._has_verified_log():
+            time.sleep(1)
+
+    def _has_verified_log(self) -> bool:
+        with urlopen(f"http://127.0.0.1:{self._port}/metrics") as answer:
+            return _ALL_VERIFIED in answer.read()
 
     def prune_and_ask(self) -> None:
         """Add the costs of a prune, and of the requests after it."""
