@@ -42,8 +42,8 @@ def _one_run(trace: Trace) -> list[Row]:
     def run(policy: str = GPU) -> None:
         runs.append(simulate_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0))
 
-    cost = 1 / median_ratio(run, lambda: waits_of(trace), runs=1)
-    baseline = 1 / median_ratio(lambda: run(KUBE_SCHEDULER), run, runs=1)
+    cost = 1 / median_ratio(run, lambda: waits_of(trace), runs=1, timer=time.process_time)
+    baseline = 1 / median_ratio(lambda: run(KUBE_SCHEDULER), run, runs=1, timer=time.process_time)
     return [
         Row("P80", f"a run of {trace.name}, policy gpu", "the plain model", cost, THE_COST),
         Row("P81", f"attempts in a run of {trace.name}", "", runs[0].attempts / runs[0].jobs, " a job"),
@@ -69,7 +69,7 @@ def _with_queues(trace: Trace) -> list[Row]:
     jobs = tuple(replace(job, workload=LoadWorkload()) for job in plain.jobs)
     queued = replace(plain, queues=tuple(changes), jobs=jobs)
     run = partial(simulate_load, nodes=plain.nodes, config=default_policy_config(GPU), policy=GPU, count=0)
-    cost = 1 / median_ratio(lambda: run(queued), lambda: run(plain), runs=1)
+    cost = 1 / median_ratio(lambda: run(queued), lambda: run(plain), runs=1, timer=time.process_time)
     what = f"{trace.name} with its {len(quotas)} teams as ClusterQueues of one cohort"
     return [Row("P93", what, "without queues", cost, THE_COST)]
 

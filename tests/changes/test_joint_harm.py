@@ -5,11 +5,9 @@ from random import Random
 
 import pytest
 
-import ganger
 from ganger.changes.listing import list_changes
 from ganger.changes.wording import ChangesWording, group_by_harm
 from ganger.testing.manifests import group, node, pod
-from support.paths import DATA
 from support.questions.creating import job, spec_of, thing
 from support.running.changing_cluster import DAY_US, ChangingCluster
 from support.suite.rounds import rounds
@@ -76,13 +74,19 @@ def test_the_earlier_of_two_losses_is_a_lesser_harm_and_only_of_its_own_period(s
     assert len(list_changes(record.cluster).earlier_operations) == 1
 
 
-def test_a_contribution_keeps_the_harm_of_each_job():
-    with ganger.open(DATA / "changes/kueue-night.jsonl.zst") as cluster:
-        (operation,) = cluster.changes(position=1122).operations
+def test_a_contribution_does_not_call_a_job_hurt_that_had_ended(sqlite_store):
+    record = ChangingCluster(sqlite_store, rack_node("a0"), rack_node("b0"))
+    record.put(pod("train", gpu=8, restartPolicy="Never"))
+    for phase in ("Running", "Succeeded"):
+        record.put(pod("train", gpu=8, restartPolicy="Never", nodeName="b0") | {"status": {"phase": phase}})
+    record.put(rack_node("a0", unschedulable=True))
+    loss = record.put(rack_node("b0", gpu=7))
 
-    assert [same.describe() for same in group_by_harm(operation)] == [
-        "together with change 1124: frontier/run-2 cannot start",
-        "together with change 1124: frontier/run-1 cannot start if submitted again",
+    operations = list_changes(record.cluster).operations
+
+    assert [same.describe() for each in operations for same in group_by_harm(each)] == [
+        f"together with change {loss}: default/train cannot start if submitted again",
+        "default/train cannot start if submitted again",
     ]
 
 
