@@ -28,7 +28,7 @@ from ganger.worker.cluster import Cluster
 
 PRUNED_EVENTS: Final = 5_000
 PRUNES: Final = 3
-REQUESTS: Final = 5
+REQUESTS: Final = 30
 _FIRST_CUT: Final = 15_000
 """The earlier events fill the cluster. The prune that removes them is not measured."""
 _YOUNG_EVENTS: Final = YOUNG_EVENTS + 2 * PRUNED_EVENTS
