@@ -15,6 +15,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
 from ganger.domain.workloads.jobs.ownership import JobNode, OwnershipIndex, ownership_index_for
 from ganger.domain.workloads.jobs.pods_of_jobs import filter_simulated_pods, roles_still_missing
@@ -91,6 +92,13 @@ def root_group_of(state: State, record: Pod | Group) -> Group | None:
     """Return the root of the group tree of a Pod or a group; None for a Pod without an existing group."""
     group = record if isinstance(record, Group) else state.groups.get(record.group or "")
     return None if group is None else state.forest.ancestor_chain(group.kind, group.key).root or group
+
+
+def group_named_by_templates(state: State, namespace: str, roles: Iterable[PodRole]) -> Group | None:
+    """Return the existing PodGroup that the Pod templates of all `roles` name."""
+    templates = (ManifestSection(role.template or {}) for role in roles)
+    names = {each.at("spec", "schedulingGroup").text("podGroupName") for each in templates}
+    return state.groups.get(f"{namespace}/{names.pop()}") if len(names) == 1 else None
 
 
 def unshared_root_groups(state: State, job: JobView) -> list[Group]:

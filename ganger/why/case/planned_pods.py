@@ -19,6 +19,7 @@ from ganger.domain.state.gpu.minimum import has_minimum_with_followers
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
+from ganger.domain.workloads.jobs.job_view import group_named_by_templates
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.trimming.required_topologies import (
@@ -178,9 +179,7 @@ class _JobPlanner(JobController):
 
     def _declared_topology(self, roles: Sequence[PodRole]) -> str | None:
         """Return the topology key of the PodGroup that the Pods will join, by template or Job spec."""
-        specs = (ManifestSection(role.template or {}).at("spec", "schedulingGroup") for role in roles)
-        names = {each.text("podGroupName") for each in specs}
-        if len(names) == 1 and (group := self._state.groups.get(f"{self._namespace}/{min(names)}")):
+        if group := group_named_by_templates(self._state, self._namespace, roles):
             return group.topology_key
         top = self._top
         if self._leaves or top is None or top.facts is None or (own := gang_declared_by_job(top)) is None:

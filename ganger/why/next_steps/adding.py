@@ -73,7 +73,7 @@ def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> lis
 def _with_specific_steps(case: Case, finding: Finding) -> Finding:
     """Add the advice on Pod slots or claims. That for a missing StorageClass replaces vaguer advice.
 
-    It is about one claim. So if several classes are missing, the advice that names them all stays instead.
+    The advice on claims names only one claim. If several StorageClasses are missing, it is not added.
     """
     steps = _pod_slot_or_volume_steps(case, finding)
     if steps and finding.absent and all(each.startswith("StorageClass ") for each in finding.absent):

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group
-from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.job_view import group_named_by_templates
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.undeclared_kinds import job_kinds_in
@@ -54,19 +54,12 @@ def gang_larger_than_job(case: Case) -> Group | None:
 
     A copy may lack the other jobs of a gang, so there this must hold in the original cluster, too.
     """
-    group = _group_of_missing_pods(case)
+    group = group_named_by_templates(case.state, case.ref.namespace, case.job.missing)
     if group is None or _count_possible_members(case, group) >= group.min_count:
         return None
     if case.forked_at is not None and not (case.original and gang_larger_than_job(case.original)):
         return None
     return None if _is_named_by_other_job(case, group) else group
-
-
-def _group_of_missing_pods(case: Case) -> Group | None:
-    """Return the existing PodGroup that the templates of all missing Pods name."""
-    templates = (ManifestSection(role.template or {}) for role in case.job.missing)
-    names = {each.at("spec", "schedulingGroup").text("podGroupName") for each in templates}
-    return case.state.groups.get(f"{case.ref.namespace}/{names.pop()}") if len(names) == 1 else None
 
 
 def _count_possible_members(case: Case, group: Group) -> int:
