@@ -43,6 +43,11 @@ class ClusterVersion(NamedTuple):
         return self.minor_of_applied_rules >= 38
 
     @property
+    def lacks_groups_of_owned_jobs(self) -> bool:
+        """Whether the version is known, and gives no group to a CronJob's Job. Source: getManagementMode."""
+        return 0 < self.minor < 38
+
+    @property
     def may_rank_nodes_by_victims(self) -> bool:
         """Whether a group that preempts may prefer the nodes with the least important victims.
 

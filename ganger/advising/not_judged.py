@@ -170,16 +170,13 @@ def may_choose_other_victims(state: State, preemptors: Iterable[Group | None]) -
 
 def may_have_other_victims(state: State, job: "JobView") -> bool:
     """Return whether kube-scheduler may evict other Pods for a job, whose PodGroup need not exist yet."""
-    from ganger.domain.workloads.jobs.job_pod_group import uses_spec_scheduling
-
     if job.groups:
         return may_choose_other_victims(state, job.groups)
     if not _may_rank_nodes_by_victims(state):
         return False
-    batch_jobs = (part.manifest or {} for part in job.parts if part.ref.kind == "Job")
     pod_specs = ((role.template or {}).get("spec") or {} for role in job.missing)
     names_group = any(spec.get("schedulingGroup") for spec in pod_specs)
-    return names_group or any(map(uses_spec_scheduling, batch_jobs))
+    return names_group or any(part.facts and part.facts.groups for part in job.parts)
 
 
 def _may_rank_nodes_by_victims(state: State) -> bool:

@@ -10,8 +10,6 @@ from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, overload
 
-from msgspec.structs import replace
-
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
@@ -90,10 +88,10 @@ def read_manifests(
     if_saved_cluster: str = "",
     through: Callable[[Document], Document] = lambda document: document,
 ) -> Manifests:
-    """Read manifests from files, folders (in name order) or `-`, and expand each job to its Pods.
+    """Read manifests from files, folders (in name order) or `-`.
 
     Kinds that do not affect scheduling are skipped and counted in a note. The callback `through` transforms
-    every document first; the predicate `also` selects manifests to return as they are. If `if_saved_cluster`
+    every document first; the predicate `also` selects manifests that are never skipped. If `if_saved_cluster`
     is set, a path that looks like a cluster dump gets a warning with that hint.
 
     Raises CannotDo for a missing path or no manifests, and BadRequest with the location for bad syntax.
@@ -114,7 +112,7 @@ def read_manifests(
             elif index in owners or is_skipped_kind(document.value):
                 left_out.append(document.value)
             else:
-                documents += _expand_job_to_pods(document)
+                documents.append(document)
     if implied := groups_implied_by_pods([each.value for each in documents]):
         print_note(f"skipped: {count_noun(len(implied), 'PodGroup')} that the labels of the Pods declare")
         documents = [each for index, each in enumerate(documents) if index not in implied]
@@ -143,18 +141,6 @@ def _looks_like_saved_cluster(objects: Sequence[Any]) -> bool:
     return written + has_nodes > 1 or (
         has_nodes and any(has_field(each, "spec", "nodeName") for each in others)
     )
-
-
-def _expand_job_to_pods(document: Document) -> list[Document]:
-    from ganger.domain.workloads.jobs.pods_of_jobs import expand_job_to_pods
-
-    try:
-        manifests = expand_job_to_pods(document.value)
-    except Refused as refusal:
-        raise CannotDo(f"{document.location}: {refusal}") from refusal
-    if not manifests:
-        print_note(f"{document.location}: this {document.value['kind']} is suspended or wants no Pods")
-    return [replace(document, value=each) for each in manifests]
 
 
 def read_job_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":

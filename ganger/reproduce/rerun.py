@@ -17,7 +17,7 @@ from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import PREEMPT_LOWER, PriorityClassFacts
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.pods_of_jobs import expand_job_to_pods, owners_of_given_pods
+from ganger.domain.workloads.jobs.pods_of_jobs import expand_job, is_of_known_job_kind, owners_of_given_pods
 from ganger.domain.workloads.skipped_kinds import is_skipped_kind
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.trial.dry_run_scheduler import queue_entity_of
@@ -80,7 +80,8 @@ def _apply(batch: Batch, objects: Mapping[int, dict[str, Any]]) -> Iterator[tupl
         if place in owners or is_skipped_kind(manifest):
             continue
         try:
-            for each in expand_job_to_pods(manifest):
+            job = expand_job(manifest) if is_of_known_job_kind(manifest) else None
+            for each in [manifest] if job is None else [*job.objects, *job.pods]:
                 batch.apply(each, namespace=None)
         except Refused as refusal:
             for cause in refusal.causes or [refusal.message]:

@@ -35,13 +35,14 @@ from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry
 from ganger.whatif.submitted_jobs import STOPPED_BY_DEADLINE, SubmittedJob
 from ganger.whatif.unchecked import (
     adjust_for_extender,
-    describe_unread_minimum,
+    describe_unread_gang,
     job_assumption_sentences,
     may_fit_across_flavors,
     unchecked_job_clauses,
 )
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
+from ganger.why.case.room_once_admitted import RULES_OF_GROUPS
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.shared_disks import (
     findings_of_disks_in_use,
@@ -124,7 +125,8 @@ class Submission(NamedTuple):
             if not (each.needs_change or each.code == Code.SCHEDULING_NODE_COMING)
             or each.code == Code.SCHEDULING_NO_SCHEDULER
         ]
-        if len(placed) >= min(self.needed, case.job.needed or self.needed):
+        has_enough = len(placed) >= min(self.needed, case.job.needed or self.needed)
+        if has_enough and not _has_unplaced_gang(case, placed):
             return True, [*lasting, *findings_of_simulated_placement(case), *findings_of_disks_in_use(case)]
         found = findings_of(case) if complete and case.job.pods else ()
         stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
@@ -160,7 +162,7 @@ class Submission(NamedTuple):
         if case is not None and is_placed and not doubt and (role := _role_without_bound_pod(case.job.pods)):
             doubt = f"enough Pods fit for its minimum, but no Pod of {role} does"
         if case is not None and not doubt:
-            doubt = describe_unread_minimum(case)
+            doubt = describe_unread_gang(case)
         untested = (replace(one, commands=()) for each in self.dry_run.refusals for one in each.remedies)
         job = SubmittedJob(
             kind=self.ref.kind,
@@ -175,6 +177,13 @@ class Submission(NamedTuple):
             lacks=_all_that_is_absent(findings) or UNSET,
         )
         return job if complete else job.with_deadline_exceeded()
+
+
+def _has_unplaced_gang(case: Case, placed: Container[str]) -> bool:
+    """Whether one of the job's gangs has no node. The spare Pods of its other gangs do not make up for it."""
+    started = {pod.group for pod in case.job.pods if pod.key in placed}
+    waiting = {pod.group for pod in case.job.pending} - started
+    return any(each.key in waiting and each.policy == "gang" and not each.foreign for each in case.job.groups)
 
 
 def _all_that_is_absent(findings: Iterable[Finding]) -> tuple[str, ...]:
@@ -349,7 +358,7 @@ def _merge_findings(
     before: Sequence[Finding], admitted: AdmittedPods, created: CheckedObjects
 ) -> list[Finding]:
     """Return each finding once. A refusal of the job's real Pods replaces the look ahead at scheduling."""
-    findings = list(before)
+    findings = [each for each in before if RULES_OF_GROUPS not in each.not_judged]  # its groups exist now
     findings += (each for each in admitted.open_findings if each not in findings)
     if created.blocked is not None:
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]

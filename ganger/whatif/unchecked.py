@@ -26,6 +26,7 @@ from ganger.domain.workloads.controllers.unlisted_capacity import (
 )
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.gang_systems.kueue import Kueue
+from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.whatif.applied_gangs import is_third_party_pod_group, unchecked_paths_of_applied_group
@@ -38,6 +39,10 @@ from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 from ganger.worker.batch import RequestOutcome
 
 _OS_LABEL: Final = "kubernetes.io/os"
+_UNREAD_GANG: Final = (
+    "Its new Pods are assumed to be scheduled one by one, and to preempt no Pod: ganger does not simulate "
+    "this way to ask for a gang. A gang gets no nodes until its minimum fits."
+)
 
 
 def job_assumption_sentences(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
@@ -45,6 +50,8 @@ def job_assumption_sentences(case: Case, written: Mapping[str, Any] | None) -> I
         yield from describe_assumed_labels(_job_manifest(case), written)
     for part in case.job.parts[:1]:
         yield from part.facts.assumed if part.facts else ()
+        if part.facts and part.facts.may_be_unread_gang:
+            yield _UNREAD_GANG
     specs = ((role.template or {}).get("spec") or {} for role in case.job.missing)
     yield from dict.fromkeys(
         sentence for spec in specs for sentence in describe_added_tolerations(case.state, spec)
@@ -82,12 +89,25 @@ def unchecked_job_clauses(
         yield from top.reader.possible_mistakes(written)
 
 
-def describe_unread_minimum(case: Case) -> str:
-    """Return a doubt if only some Pods of the job have nodes, and these Pods may be enough for its gang."""
-    facts = case.job.parts[0].facts if case.job.parts else None
-    if facts is None or not facts.may_be_unread_gang or not (case.job.bound and case.job.pending):
+def describe_unread_gang(case: Case) -> str:
+    """Return a doubt if some Pods of the job have no node, and a gang that ganger does not read may start.
+
+    Its minimum may be no more than the Pods that fit. And it may preempt, which its Pods did not do here.
+    """
+    job = case.job
+    facts = job.parts[0].facts if job.parts else None
+    if facts is None or not facts.may_be_unread_gang or not job.pending:
         return ""
-    return f"there is room for only {len(case.job.bound)} of its Pods, and ganger does not read its minimum"
+    if any(adapter_for_scheduler(pod.spec.scheduler) for pod in job.pending):
+        return ""
+    if job.bound:
+        return f"there is room for only {len(job.bound)} of its Pods, and ganger does not read its minimum"
+    priority = max(pod.spec.priority for pod in job.pending)
+    if any(
+        pod.bound_to and not pod.terminal and pod.spec.priority < priority for pod in case.state.pods.values()
+    ):
+        return "it would have to preempt other Pods, and ganger does not read which of its Pods are a gang"
+    return ""
 
 
 def unchecked_queue_clauses(

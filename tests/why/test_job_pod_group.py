@@ -2,7 +2,8 @@
 
 import pytest
 
-from ganger.domain.workloads.jobs.job_pod_group import GROUP_TEMPLATE, build_job_gang
+from ganger.domain.errors import BadRequest
+from ganger.domain.workloads.jobs.pods_of_jobs import expand_job
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.testing import manifests
 from support.questions.asking import answer, codes
@@ -25,11 +26,16 @@ def job(scheduling, size=6, template=(), **metadata):
 
 def with_pods(train):
     """The Job, its Workload, its PodGroup and its Pods."""
-    made = build_job_gang(train)
-    size = train["spec"]["parallelism"]
-    spec = train["spec"]["template"]["spec"] | made.pod_spec
-    pods = [manifest("v1", "Pod", f"train-{n}", spec, **owned_by(train)) for n in range(size)]
-    return [train, *made.objects, *pods]
+    made = expand_job(train)
+    return [
+        train,
+        *(
+            manifest(
+                each["apiVersion"], each["kind"], each["metadata"]["name"], each["spec"], **owned_by(train)
+            )
+            for each in (*made.objects, *made.pods)
+        ),
+    ]
 
 
 def helps(objects, subject=TRAIN):
@@ -42,18 +48,19 @@ def helps(objects, subject=TRAIN):
     ("scheduling", "size", "policy"),
     [
         (GANG, 6, {"gang": {"minCount": 6}}),
-        (GANG, 0, {"gang": {"minCount": 1}}),
         ({"schedulingPolicy": {"gang": {"minCount": 2}}}, 6, {"gang": {"minCount": 2}}),
         ({}, 6, {"basic": {}}),
     ],
 )
 def test_generated_pod_group_has_scheduling_policy_of_its_job(scheduling, size, policy):
-    made = build_job_gang(job(scheduling, size, {"priorityClassName": "high"}))
+    made = expand_job(job(scheduling, size, {"priorityClassName": "high"}))
     workload, group = made.objects
     assert group["spec"]["schedulingPolicy"] == policy
     assert workload["spec"]["podGroupTemplates"][0]["schedulingPolicy"] == policy
     assert group["spec"]["priorityClassName"] == "high"
-    assert made.pod_spec == {"schedulingGroup": {"podGroupName": group["metadata"]["name"]}}
+    assert {each["spec"]["schedulingGroup"]["podGroupName"] for each in made.pods} == {
+        group["metadata"]["name"]
+    }
 
 
 @pytest.mark.parametrize(
@@ -61,17 +68,18 @@ def test_generated_pod_group_has_scheduling_policy_of_its_job(scheduling, size, 
     [
         job(None),
         job(GANG, template={"schedulingGroup": {"podGroupName": "mine"}}),
-        job(GANG, annotations={GROUP_TEMPLATE: "workers"}),
+        job(GANG, annotations={"scheduling.k8s.io/group-template-name": "workers"}),
+        job(GANG, 0),
     ],
 )
 def test_no_pod_group_is_generated_without_scheduling_or_with_external_group(train):
-    assert build_job_gang(train) is None
+    assert expand_job(train).objects == []
 
 
 @pytest.mark.parametrize("count", [0, -1, "four"])
 def test_invalid_min_count_raises_error_with_field_path(count):
-    with pytest.raises(ValueError, match=r"spec\.scheduling\.schedulingPolicy\.gang\.minCount: Invalid"):
-        build_job_gang(job({"schedulingPolicy": {"gang": {"minCount": count}}}))
+    with pytest.raises(BadRequest, match=r"spec\.scheduling\.schedulingPolicy\.gang\.minCount: Invalid"):
+        expand_job(job({"schedulingPolicy": {"gang": {"minCount": count}}}))
 
 
 def test_min_count_is_the_minimum_of_the_job():
@@ -89,21 +97,25 @@ def test_lower_minimum_remedy_patches_min_count_in_the_job(subject):
 
 def test_remedy_removes_topology_constraint_from_the_job():
     found = helps(with_pods(job(IN_RACK, 4)))
-    assert found["remove the topology constraint (rack) from Job train, and submit it again"] == []
+    assert (
+        found["remove the topology constraint (rack) from spec.scheduling of Job train, and submit it again"]
+        == []
+    )
 
 
 def test_remedy_widens_topology_constraint_in_the_job():
     nodes = [manifests.node(name, gpu=2, labels={"rack": name, "zone": "z"}) for name in "ab"]
     first, *_ = answer([*nodes, *with_pods(job(IN_RACK, 4))], TRAIN, forks=40).would_help
     assert (
-        first.change == "change the topology constraint of Job train from rack to zone, and submit it again"
+        first.change
+        == "change the topology constraint in spec.scheduling of Job train from rack to zone, and submit it again"
     )
     assert first.proved
 
 
 def test_the_minimum_of_a_delegated_group_is_lowered_in_its_workload():
     train, workload, group, *pods = with_pods(job(GANG))
-    del train["spec"]["scheduling"], group["metadata"]["ownerReferences"][1]
+    del train["spec"]["scheduling"]
     del workload["metadata"]["ownerReferences"]
     name = workload["metadata"]["name"]
     change = (

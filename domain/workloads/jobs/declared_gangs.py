@@ -1,13 +1,16 @@
 """The gangs that a job declares: those that the labels and annotations of its Pod templates name."""
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from ganger.domain.log.unchecked_names import sanitize_name
+from ganger.domain.state.gating import GANG_NAME
+from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.domain.workloads.gang_systems.kueue import WORKLOAD_NAME
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.reader import JobFacts, PodRole
+from ganger.domain.workloads.jobs.unchecked_fields import unchecked_gang_requests
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
@@ -19,6 +22,37 @@ def declared_gang_names(facts: JobFacts) -> set[str]:
     pods = (pod for role in facts.roles for pod in _sample_pods(role))
     names = (adapter.gang_name_of(pod) for pod in pods for adapter in ADAPTERS)
     return {sanitize_name(name) for name in names if name}
+
+
+def describe_ignored_gang(facts: JobFacts, pods: Sequence[Mapping[str, Any]]) -> str:
+    """Name what asks for a gang of `pods` that a simulated cluster does not form; empty if nothing does."""
+    loose = [pod for pod in pods if not _is_in_simulated_gang(pod)]
+    if len(pods) < 2 or not loose:
+        return ""
+    if paths := unchecked_gang_requests(facts.unchecked):
+        return paths[0]
+    if facts.may_be_unread_gang:
+        return "a gang that is declared on several levels, or in a wrapped job"
+    if facts.other_gang:
+        return facts.other_gang
+    systems = (adapter.system for pod in loose for adapter in ADAPTERS if _asks_scheduler_of(adapter, pod))
+    return next((f"the gang of {system} that they name" for system in systems), "")
+
+
+def _is_in_simulated_gang(pod: Mapping[str, Any]) -> bool:
+    names_group = not pod["spec"].keys().isdisjoint(("schedulingGroup", "workloadRef"))
+    return names_group or GANG_NAME in pod["metadata"]["labels"]
+
+
+def _asks_scheduler_of(adapter: GangSystemAdapter, pod: Mapping[str, Any]) -> bool:
+    """The labels of a LeaderWorkerSet ask for nothing. Admission refuses a label that is no string."""
+    metadata = ManifestSection(pod).at("metadata")
+    texts = {
+        part: {key: str(value) for key, value in metadata.at(part).fields.items()}
+        for part in ("labels", "annotations")
+    }
+    trimmed = decode_as({"metadata": {"name": "pod", **texts}}, TrimmedPod)
+    return bool(adapter.kinds) and bool(adapter.gang_name_of(trimmed))
 
 
 def _sample_pods(role: PodRole) -> Iterator[TrimmedPod]:

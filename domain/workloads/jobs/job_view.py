@@ -5,16 +5,18 @@ workers that an autoscaler has added.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.group_requests import facts_in_cluster
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
 from ganger.domain.workloads.jobs.ownership import JobNode, OwnershipIndex, ownership_index_for
@@ -22,7 +24,6 @@ from ganger.domain.workloads.jobs.pods_of_jobs import filter_simulated_pods, rol
 from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
@@ -75,17 +76,36 @@ class JobView(NamedTuple):
         return [pod for pod in self.pods if pod.bound_to is not None and not pod.terminal]
 
 
+class StoredWorkloads(Mapping[str, Mapping[str, Any]]):
+    """The Workloads of Kubernetes in one namespace of a State, by name. Each is read when it is needed."""
+
+    def __init__(self, state: State, manifests_at: ManifestsAt, namespace: str) -> None:
+        self._records = state.other_objects.get(WORKLOAD.name, {})
+        self._manifests_at = manifests_at
+        self._prefix = f"{namespace}/"
+
+    def __getitem__(self, name: str) -> Mapping[str, Any]:
+        position = self._records[self._prefix + name].manifest
+        return self._manifests_at([position])[position]
+
+    def __iter__(self) -> Iterator[str]:
+        return (key.removeprefix(self._prefix) for key in self._records if key.startswith(self._prefix))
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
 def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: OwnerLookup | None = None) -> JobView:
     """Build the JobView of a job, a group or a Pod. Pass `makers` to reuse a cache of owners."""
     if ref.kind == POD.name:
         return JobView(ref, pods=(state.pods[ref.key],), wanted=1, needed=1)
     ownership = ownership_index_for(state, makers or OwnerLookup(manifests_at, {}), ref.namespace)
     if ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
-        return _view_of_group(state, ownership, ref)
+        return _view_of_group(state, manifests_at, ownership, ref)
     node = ownership.jobs.get(ref)
     if node is None:
         return JobView(ref, parts=(JobPart(ref, "", problem="it does not exist or was not read"),))
-    return _view_of_job(state, node)
+    return _view_of_job(state, manifests_at, node)
 
 
 def root_group_of(state: State, record: Pod | Group) -> Group | None:
@@ -118,9 +138,9 @@ def _is_shared_with_other_jobs(state: State, job: JobView, root: Group) -> bool:
     return not {pod.group for pod in job.pods}.issuperset(leaves)
 
 
-def _view_of_job(state: State, node: JobNode) -> JobView:
+def _view_of_job(state: State, manifests_at: ManifestsAt, node: JobNode) -> JobView:
     parts: dict[JobNode, JobPart] = {}
-    top, pods, lacking = _collect_job_parts(state, node, parts)
+    top, pods, lacking = _collect_job_parts(state, manifests_at, node, parts)
     owned = (record for each in parts for record in each.records if isinstance(record, Group))
     members = {pod.group: pod for pod in pods}.values()
     if pods:  # the basic group of a Job is left empty if its Pods declare a gang
@@ -155,6 +175,8 @@ def _has_gang(state: State, job: JobView) -> bool:
     has_own_scheduler = not schedulers <= {DEFAULT_SCHEDULER, None}
     if specs and (has_own_scheduler or any(each.get("schedulingGroup") for each in specs)):
         return True  # its gang may come with its Pods
+    if specs and facts and any(each.is_gang for each in facts.groups):
+        return True
     workloads = state.read_objects.get(KUEUE_WORKLOAD.name, {})
     return any(
         (group.min_count > 1 or group.kind != POD_GROUP.name)
@@ -172,11 +194,13 @@ def _needs_each_other_by_kind(job: JobView) -> bool | None:
     return top.ref.kind not in _KINDS_OF_LONE_REPLICAS
 
 
-def _collect_job_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
+def _collect_job_parts(
+    state: State, manifests_at: ManifestsAt, node: JobNode, parts: dict[JobNode, JobPart]
+) -> JobChild:
     """Return a job's existing and missing Pods, and add its object and current descendants to `parts`."""
-    part = parts[node] = _read_job_part(state, node)
+    part = parts[node] = _read_job_part(state, manifests_at, node)
     reader = part.reader
-    children = every = [_collect_job_parts(state, child, parts) for child in node.children]
+    children = every = [_collect_job_parts(state, manifests_at, child, parts) for child in node.children]
     if reader is not None:
         children = list(reader.current_children(every))
         current = {child.part.ref for child in children}
@@ -209,7 +233,7 @@ def _reader_of(state: State, node: JobNode) -> JobReader | None:
     return readers[kind] if kind in readers or node.read is not None else None
 
 
-def _read_job_part(state: State, node: JobNode) -> JobPart:
+def _read_job_part(state: State, manifests_at: ManifestsAt, node: JobNode) -> JobPart:
     reader = _reader_of(state, node)
     if reader is None:
         return JobPart(node.ref, node.owner.uid, problem="it was not read")
@@ -225,8 +249,8 @@ def _read_job_part(state: State, node: JobNode) -> JobPart:
         doubt = f"its version {version} is unknown, and was read as {known[0]}"
     try:
         whole = manifest if node.children else reader.with_referenced_objects(manifest, state)
-        facts = reader.parse_job(whole)
-        facts = facts._replace(unchecked=(*unchecked_clauses(whole), *facts.unchecked))
+        workloads = partial(StoredWorkloads, state, manifests_at, node.ref.namespace)
+        facts = facts_in_cluster(reader.parse_job(whole), whole, state.kubernetes_version, workloads)
         return part._replace(manifest=whole, facts=facts, problem=doubt)
     except ValueError as error:
         return part._replace(manifest=manifest, problem="; ".join(filter(None, (str(error), doubt))))
@@ -245,7 +269,7 @@ def _spare_pod_count(state: State, view: JobView, active: Iterable[Pod]) -> int:
     return sum(max(0, sizes[gang.key] - gang.min_count) for gang in gangs if gang.min_count > 1)
 
 
-def _view_of_group(state: State, ownership: OwnershipIndex, ref: Ref) -> JobView:
+def _view_of_group(state: State, manifests_at: ManifestsAt, ownership: OwnershipIndex, ref: Ref) -> JobView:
     """Build the JobView of a group. Include the owning job's objects if this is the job's only gang."""
     group = state.groups_of_kind(ref.kind)[ref.key]
     pods = tuple(
@@ -256,7 +280,7 @@ def _view_of_group(state: State, ownership: OwnershipIndex, ref: Ref) -> JobView
         pods = tuple(pod for pod in pods if not _is_from_earlier_run(pod, group))
     records: Sequence[Pod | Group] = pods or (group,)
     for node in _common_owners(ownership, records):
-        job = _view_of_job(state, node)
+        job = _view_of_job(state, manifests_at, node)
         if job.groups == (group,) and all(pod.group is not None for pod in job.pods if is_active(pod)):
             return job._replace(ref=ref, pods=pods)
     return JobView(ref, pods=pods, groups=(group,))

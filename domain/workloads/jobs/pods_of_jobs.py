@@ -1,15 +1,19 @@
-"""The Pods that the controller of a job would make, for a cluster that has no such controller."""
+"""The Pods and groups that the controller of a job would make, for a cluster that has no such controller."""
 
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from copy import deepcopy
 from itertools import chain, count, islice, repeat
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD, find_kind
 from ganger.domain.kube.uids import uid_for_name
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.group_requests import describe_failed_join, facts_in_cluster
+from ganger.domain.workloads.jobs.job_groups import put_into_groups
 from ganger.domain.workloads.jobs.reader import (
     ExclusivePlacement,
     JobFacts,
@@ -19,7 +23,8 @@ from ganger.domain.workloads.jobs.reader import (
     is_active,
     unfilled_roles,
 )
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import READER_OF, READERS
+from ganger.domain.workloads.jobs.unchecked_fields import with_own_unchecked_fields
 
 MAX_PODS: Final = 20_000
 
@@ -29,6 +34,7 @@ MADE_FOR_ROLE: Final = "ganger.dev/role"
 The job itself owns such a Pod, since the copy lacks the objects between them, such as the Jobs of a JobSet.
 """
 
+_NAMED_KINDS: Final = {kind.name: kind for reader in READERS for kind in reader.named_kinds}
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -49,10 +55,20 @@ def manifest_name(manifest: Mapping[str, Any]) -> str:
 
 def read_job_facts(reader: JobReader, manifest: Mapping[str, Any]) -> JobFacts:
     """Parse the roles, minimum and status of a job. Raise BadRequest if it is invalid."""
-    try:
+    with _refusing_invalid(manifest):
         return reader.parse_job(manifest)
+
+
+@contextmanager
+def _refusing_invalid(job: Mapping[str, Any]) -> Iterator[None]:
+    try:
+        yield
     except ValueError as error:
-        raise BadRequest(f'{manifest["kind"]} "{manifest_name(manifest)}" is invalid: {error}') from error
+        raise BadRequest(f"{_title_of(job)} is invalid: {error}") from error
+
+
+def _title_of(job: Mapping[str, Any]) -> str:
+    return f'{job["kind"]} "{manifest_name(job)}"'
 
 
 def owner_reference(manifest: Mapping[str, Any], uid: str) -> dict[str, Any]:
@@ -61,33 +77,89 @@ def owner_reference(manifest: Mapping[str, Any], uid: str) -> dict[str, Any]:
     return {**kind, "name": manifest_name(manifest), "uid": uid, "controller": True}
 
 
-def expand_job_to_pods(manifest: dict[str, Any]) -> list[dict[str, Any]]:
-    """Return the Pod manifests of a job, with deterministic names. Return any other object unchanged.
+class ExpandedJob(NamedTuple):
+    """A job with its Workload and PodGroups (`objects`) and its Pods, which have the reference `owner`.
 
+    `obstacle` says why the job's controller would make none of them.
+    """
+
+    manifest: Mapping[str, Any]
+    facts: JobFacts
+    owner: dict[str, Any]
+    objects: list[dict[str, Any]]
+    pods: list[dict[str, Any]]
+    obstacle: str
+
+    @property
+    def title(self) -> str:
+        return _title_of(self.manifest)
+
+
+def is_of_known_job_kind(manifest: Mapping[str, Any]) -> bool:
+    return qualified_kind(manifest) in READER_OF
+
+
+def is_named_by_jobs(manifest: Mapping[str, Any]) -> bool:
+    """Whether jobs take their templates from an object of this kind, as from a TrainingRuntime."""
+    return qualified_kind(manifest) in _NAMED_KINDS
+
+
+def expand_job(
+    manifest: Mapping[str, Any],
+    workloads: Callable[[], Mapping[str, Mapping[str, Any]]] = dict,
+    given: Iterable[Mapping[str, Any]] = (),
+) -> ExpandedJob:
+    """Return the groups and Pods of a job in a simulated cluster, with deterministic names.
+
+    `workloads` returns the Workloads of its namespace by name, and `given` are objects that jobs can name.
     A suspended job has no Pods. Raise BadRequest if the job is invalid or lacks a Pod template.
     """
-    reader = READER_OF.get(qualified_kind(manifest))
-    if reader is None:
-        return [manifest]
-    title, facts = f'{manifest["kind"]} "{manifest_name(manifest)}"', read_job_facts(reader, manifest)
+    name, facts = manifest_name(manifest), _facts_in_simulated_cluster(manifest, workloads, given)
     if any(role.template is None for role in facts.roles):
-        raise BadRequest(f"{title} does not say what its Pods request: give the Pods instead")
-    if (number := sum(role.number for role in facts.roles)) > MAX_PODS:
-        raise BadRequest(f"{title} has {number:,} Pods: must have at most {MAX_PODS:,}")
-    owner = owner_reference(manifest, uid_for_name(f"{qualified_kind(manifest)}/{manifest_name(manifest)}"))
-    place = {"namespace": manifest["metadata"]["namespace"]} if manifest["metadata"].get("namespace") else {}
-    maker = PodMaker(manifest_name(manifest), {**place, "ownerReferences": [owner]})
-    roles = () if facts.suspended else roles_in_creation_order(facts.roles, facts)
-    pods = []
-    for role in roles:
-        prefix = (
-            f"{manifest_name(manifest)}-{role.name.lower()}" if len(roles) > 1 else manifest_name(manifest)
+        instead = (
+            "its runtime, too" if READER_OF[qualified_kind(manifest)].named_kinds else "the Pods instead"
         )
+        raise BadRequest(f"{_title_of(manifest)} does not say what its Pods request: give {instead}")
+    if (number := sum(role.number for role in facts.roles)) > MAX_PODS:
+        raise BadRequest(f"{_title_of(manifest)} has {number:,} Pods: must have at most {MAX_PODS:,}")
+
+    owner = owner_reference(manifest, simulated_job_uid(manifest))
+    place = {"namespace": manifest["metadata"]["namespace"]} if manifest["metadata"].get("namespace") else {}
+    metadata = {**place, "ownerReferences": [owner]}
+    objects, pods = put_into_groups(facts, metadata, _numbered_pods(name, metadata, facts))
+    obstacle = describe_failed_join(facts.joins) if facts.joins and pods else ""
+    return ExpandedJob(manifest, facts, owner, objects, pods, obstacle)
+
+
+def simulated_job_uid(manifest: Mapping[str, Any]) -> str:
+    """Return the uid by which the objects of a simulated cluster name this job as their owner."""
+    return uid_for_name(f"{qualified_kind(manifest)}/{manifest_name(manifest)}")
+
+
+def _facts_in_simulated_cluster(
+    manifest: Mapping[str, Any],
+    workloads: Callable[[], Mapping[str, Mapping[str, Any]]],
+    given: Iterable[Mapping[str, Any]],
+) -> JobFacts:
+    reader = READER_OF[qualified_kind(manifest)]
+    with _refusing_invalid(manifest):
+        named = (with_own_unchecked_fields(_NAMED_KINDS[qualified_kind(each)], each) for each in given)
+        whole = reader.with_given_objects(with_own_unchecked_fields(reader.declared, manifest), named)
+        return facts_in_cluster(reader.parse_job(whole), whole, ClusterVersion(), workloads)
+
+
+def _numbered_pods(
+    name: str, metadata: Mapping[str, Any], facts: JobFacts
+) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield the Pods of a job, each with the name of its role."""
+    maker = PodMaker(name, metadata)
+    roles = () if facts.suspended else roles_in_creation_order(facts.roles, facts)
+    for role in roles:
+        prefix = f"{name}-{role.name.lower()}" if len(roles) > 1 else name
         with_ephemeral_volumes = role._replace(kept_volumes=())  # no controller would create other claims
         for index, pod in enumerate(maker.make_pods_for_role(with_ephemeral_volumes, role.template or {})):
             pod["metadata"]["name"] = f"{prefix}-{index}"  # stored clusters have Pods under these names
-            pods.append(deepcopy(pod))
-    return pods
+            yield role.name, deepcopy(pod)
 
 
 def owners_of_given_pods(manifests: Sequence[Mapping[str, Any]]) -> set[int]:

@@ -18,6 +18,11 @@ from ganger.domain.workloads.trimming.declaration import ReadKind
 
 UNKNOWN_CONTROLLER: Final = "its controller"
 
+WORKLOAD_NAME: Final = "scheduling.k8s.io/workload-name"
+GROUP_TEMPLATE: Final = "scheduling.k8s.io/group-template-name"
+JOINING_ANNOTATIONS: Final = (WORKLOAD_NAME, GROUP_TEMPLATE)
+"""The annotations of a Job whose PodGroup is made from another's Workload, and not from `spec.scheduling`."""
+
 FieldPath = tuple[str | int, ...]
 """The path of a field of an object: `("spec", "template")`."""
 
@@ -105,6 +110,41 @@ class CreationOrder(NamedTuple):
     needs_only_node: bool = False
 
 
+class GroupRequest(NamedTuple):
+    """A job's request for a PodGroup of Kubernetes, which the Pods of `roles` join.
+
+    - `name`: the name of its template in the Workload.
+    - `min_count`: the minimum of a gang; None if it needs all its Pods, except those of the roles `later`.
+    - `terms`: the other fields of the group's spec, such as `schedulingConstraints`.
+    - `unit_label`: if set, the Pods get one group for each value of this label, such as a replica's index.
+    - `path`: where the job has the request; empty if another object has it.
+    - `minimum_at`: the field of the job that lowers the minimum by as much as it is lowered itself, if any.
+    - `workload`: the name of another's Workload that has the template.
+    - `is_of_owned_job`: whether the Job controller makes the group, for a Job that has an owner.
+    """
+
+    name: str
+    roles: tuple[str, ...]
+    is_gang: bool
+    min_count: int | None
+    terms: Mapping[str, Any]
+    later: tuple[str, ...] = ()
+    unit_label: str = ""
+    path: FieldPath = ()
+    minimum_at: FieldPath = ()
+    workload: str = ""
+    is_of_owned_job: bool = False
+
+
+class JoinedWorkload(NamedTuple):
+    """The Workload and the template that a Job names, and the kind and name of the Job's controller."""
+
+    workload: str
+    template: str
+    owner: tuple[str, str] | None
+    exists: bool = False
+
+
 class OperatorProgress(enum.Enum):
     """The progress of a job that has not ended, by its own status."""
 
@@ -175,6 +215,10 @@ class JobFacts(NamedTuple):
     - `ending_policies`: the policies whose action leads to the phase in `failed`.
     - `used_retries`: the number of its restarts, if it has failed because they reached their limit.
     - `may_be_unread_gang`: whether a field that ganger does not read may make it a gang, with any minimum.
+    - `groups`: the PodGroups of Kubernetes that it asks for.
+    - `joins`: another's Workload that it asks to join. After `facts_in_cluster`, it is set only if the
+      job cannot join that Workload.
+    - `other_gang`: the field by which it asks its operator for the gang of another scheduler.
     """
 
     roles: tuple[PodRole, ...]
@@ -207,6 +251,9 @@ class JobFacts(NamedTuple):
     ending_policies: tuple[LifecyclePolicy, ...] = ()
     used_retries: int = 0
     may_be_unread_gang: bool = False
+    groups: tuple[GroupRequest, ...] = ()
+    joins: JoinedWorkload | None = None
+    other_gang: str = ""
 
     def reports_progress(self, *progress: OperatorProgress) -> bool:
         return (
@@ -392,6 +439,12 @@ class JobReader(ABC):
 
     def with_referenced_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
         """Add the objects that a childless job refers to, such as its runtime, to its manifest."""
+        return manifest
+
+    def with_given_objects(
+        self, manifest: Mapping[str, Any], given: Iterable[Mapping[str, Any]]
+    ) -> Mapping[str, Any]:
+        """Do as `with_referenced_objects`, with the manifests of the `named_kinds` that a user has given."""
         return manifest
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:

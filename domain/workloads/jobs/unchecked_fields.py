@@ -4,7 +4,7 @@ Their values are not stored. A log has only their paths, in the field UNCHECKED.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from typing import Any, Final, TypeAlias
 
@@ -16,7 +16,7 @@ from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.domain.workloads.jobs import harmless_fields
 from ganger.domain.workloads.jobs.job_kind import EACH_ITEM, EACH_VALUE, split_path
 from ganger.domain.workloads.jobs.manifests import format_path
-from ganger.domain.workloads.jobs.reader import FieldPath
+from ganger.domain.workloads.jobs.reader import JOINING_ANNOTATIONS, FieldPath
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 from ganger.domain.workloads.trimming.declaration import FieldContent, Fields, ReadKind, fields
 from ganger.domain.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
@@ -29,14 +29,23 @@ _MAX_PATHS: Final = 8
 _MAX_PATH_LENGTH: Final = 200
 _MAX_DEPTH: Final = 32
 _ENVELOPE: Final = fields(f"apiVersion kind status {SUMMARY}", metadata=harmless_fields.METADATA)
+_GANG_KEY: Final = (
+    r"gang(?!er)|(?:pod|task)-?group|group-(?:template-)?name|min-?(?:member|available)"
+    r"|scheduling\.k8s\.io/workload-name|native-workload-scheduling"
+)
 _REQUESTING_KEY: Final = re.compile(
     r"^gpu-|(?:nvidia\.com|amd\.com|volcano\.sh|kai\.scheduler|run\.ai|hami\.io|koordinator\.sh)/.*gpu"
     r"|^nvidia\.com/mig-[0-9]"
-    r"|gang(?!er)|(?:pod|task)-?group|group-(?:template-)?name|min-?(?:member|available)|scheduler-name"
+    rf"|{_GANG_KEY}|scheduler-name"
     r"|(?:numa|task)-topology|/segment-(?:size|topology-required)|prebuilt-workload|allowed-resource-flavors",
     re.IGNORECASE,
 )
 """The labels and annotations by which Volcano, KAI, HAMi, YuniKorn or Kueue are asked for GPUs or a gang."""
+_NATIVE_GANG_PATH: Final = re.compile(
+    r"spec\.scheduling\b|\[scheduling\.k8s\.io/|\[ray\.io/(?:native-workload|gang)-scheduling"
+)
+"""The fields and keys by which a job can ask for PodGroups of Kubernetes."""
+_OTHER_GANG_PATH: Final = re.compile(rf"\[.*(?:{_GANG_KEY})|podGroupPolicy", re.IGNORECASE)
 _READ_KEYS: Final = {
     *(key for key in RETAINED_ANNOTATIONS if key not in fractions.ANNOTATIONS and "/segment-" not in key),
     GANG_MINIMUM,
@@ -53,13 +62,14 @@ def with_unchecked_fields(declared: ReadKind, *paths: str, is_of_user: bool = Fa
     """
     steps = {path.removeprefix("."): split_path(path) for path in paths}
     kept = {**declared.kept, UNCHECKED: FieldContent.TEXT}
+    read = {**kept, "metadata": fields(annotations=fields("", " ".join(declared.annotations)))}
     known = {**_ENVELOPE, "spec": harmless_fields.SPECS.get(declared.name, {})}
     defaults = harmless_fields.DEFAULTS.get(declared.name, {})
 
     def derive_unchecked(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
         derived, manifest = declared.derive(name, text) if declared.derive else {}, msgspec.json.decode(text)
         listed = (path for path in steps if _is_path_set(manifest, steps[path]))
-        unknown = _unknown_paths(_without_defaults(manifest, defaults), kept, known, (), is_of_user)
+        unknown = _unknown_paths(_without_defaults(manifest, defaults), read, known, (), is_of_user)
         found = _first_paths(chain(listed, unknown))
         return derived | ({UNCHECKED: found} if found else {})
 
@@ -83,6 +93,23 @@ def unchecked_clauses(manifest: Mapping[str, Any]) -> tuple[str, ...]:
     """Return a clause for each field that is set in a job, and that ganger does not evaluate."""
     paths = manifest.get(UNCHECKED)
     return tuple(f"the field {path} was not checked" for path in (paths if isinstance(paths, list) else ()))
+
+
+def with_own_unchecked_fields(declared: ReadKind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Add the field UNCHECKED to a manifest that is not trimmed for a log."""
+    derived = declared.derive("", msgspec.json.encode(manifest)) if declared.derive else {}
+    return {**manifest, UNCHECKED: derived.get(UNCHECKED, [])}
+
+
+def unchecked_gang_requests(clauses: Iterable[str]) -> list[str]:
+    """Return the paths, in clauses on unchecked fields, by which a job asks any scheduler for a gang."""
+    paths = (path for clause in clauses for path in re.findall(r"the field (\S+)", clause))
+    return [path for path in paths if _NATIVE_GANG_PATH.search(path) or _OTHER_GANG_PATH.search(path)]
+
+
+def has_unread_gang(manifest: Mapping[str, Any]) -> bool:
+    """Whether a field of a job that ganger does not evaluate may ask for PodGroups of Kubernetes."""
+    return any(_NATIVE_GANG_PATH.search(clause) for clause in unchecked_clauses(manifest))
 
 
 def _without_defaults(manifest: Any, defaults: Mapping[str, str]) -> Any:
@@ -115,8 +142,9 @@ def _unknown_paths(value: Any, read: _Tree, known: _Tree, path: FieldPath, is_of
     for name in sorted(value):
         inner, of_read, of_known = value[name], _subtree(read, name), _subtree(known, name)
         if of_known is FieldContent.LABELS and isinstance(inner, dict):
+            read_keys = [key for key in JOINING_ANNOTATIONS if _subtree(of_read, key)]
             keys = (key for key in sorted(inner) if _requests_gpus_or_gang(key, is_label=name == "labels"))
-            yield from (f"{format_path((*path, name))}[{key}]" for key in keys)
+            yield from (f"{format_path((*path, name))}[{key}]" for key in keys if key not in read_keys)
         elif isinstance(of_known, FieldContent) or inner in unset:
             continue
         elif of_read is not None or of_known is not None:

@@ -1,12 +1,14 @@
 """`ganger apply`."""
 
 from collections.abc import Sequence
+from functools import cache
 
 import click
 
 from ganger.cli import options
 from ganger.cli.options import pass_settings
 from ganger.cli.source.objects import RequestResult
+from ganger.questions.job_objects import JobObjects
 from ganger.questions.manifest_files import Manifests, add_location_to_errors, read_manifests
 from ganger.questions.notes import warn
 from ganger.questions.settings import Settings
@@ -32,8 +34,9 @@ def command(
     """Create or update objects of a simulated cluster from manifests.
 
     Manifests are YAML or JSON. A file may contain several documents, and lists of objects. Kinds that do
-    not matter for scheduling are skipped. A job, such as a Job or a JobSet, stands for the Pods that it would
-    make. Either all manifests are applied or none. With --server they are applied one by one.
+    not matter for scheduling are skipped. A job, such as a Job or a JobSet, stands for the Pods and
+    PodGroups that it would make. Either all manifests are applied or none. With --server they are applied one
+    by one.
     """
     if not files:
         raise click.UsageError("no manifests given: use -f PATH, or -f - for standard input")
@@ -42,6 +45,9 @@ def command(
         from ganger.cli.source.remote import RemoteObjectReader
 
         remote = RemoteObjectReader(server, settings.cluster)
+        manifests = JobObjects(manifests, remote.list_if_any, namespace).to_apply(
+            cache(remote.scheduler_names)
+        )
         with add_location_to_errors(manifests):
             for manifest in manifests:
                 _print_results(
@@ -60,8 +66,13 @@ def _apply_manifests(
     from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
 
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
-    with opening as cluster, add_location_to_errors(manifests):
-        outcomes = cluster.apply(manifests, namespace=namespace, dry_run=dry_run)
+    with opening as cluster:
+        jobs = JobObjects(
+            manifests, lambda kind, place: cluster.list_objects(kind, namespace=place), namespace
+        )
+        manifests = jobs.to_apply(cache(lambda: cluster.state.config.with_implied_names().scheduler_names))
+        with add_location_to_errors(manifests):
+            outcomes = cluster.apply(manifests, namespace=namespace, dry_run=dry_run)
     return [
         RequestResult(outcome.kind, outcome.key.rpartition("/")[2], outcome.change, outcome.warnings)
         for outcome in outcomes

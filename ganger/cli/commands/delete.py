@@ -1,6 +1,7 @@
 """`ganger delete`."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import click
@@ -10,7 +11,8 @@ from ganger.cli.options import pass_settings
 from ganger.cli.source.objects import RequestResult
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import kind_of
-from ganger.questions.manifest_files import add_location_to_errors, read_manifests
+from ganger.questions.job_objects import JobObjects, ListStored
+from ganger.questions.manifest_files import Manifests, add_location_to_errors, read_manifests
 from ganger.questions.named_objects import require_objects_exist
 from ganger.questions.notes import print_note, warn
 from ganger.questions.settings import Settings
@@ -51,19 +53,24 @@ def command(
 ) -> None:
     """Delete objects of a simulated cluster, by name or by manifests.
 
-    Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. If one object does not
-    exist, none is deleted. With --server they are deleted one by one.
+    Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. The manifest of a job stands
+    for its Pods and PodGroups. If one object does not exist, none is deleted. With --server they are deleted
+    one by one.
     """
-    targets = _targets_to_delete(words, files, namespace, recursive=recursive)
+    targets_in = _read_targets(words, files, namespace, recursive=recursive)
     if server is not None:
         from ganger.cli.source.remote import RemoteObjectReader
 
-        changes = RemoteObjectReader(server, settings.cluster).delete(
-            targets, grace=grace_period, ignore_not_found=ignore_not_found, dry_run=dry_run
+        remote = RemoteObjectReader(server, settings.cluster)
+        changes = remote.delete(
+            targets_in(remote.list_if_any),
+            grace=grace_period,
+            ignore_not_found=ignore_not_found,
+            dry_run=dry_run,
         )
     else:
         changes = _delete_from_store(
-            settings, targets, grace=grace_period, ignore_not_found=ignore_not_found, dry_run=dry_run
+            settings, targets_in, grace=grace_period, ignore_not_found=ignore_not_found, dry_run=dry_run
         )
     suffix = " (dry run)" if dry_run else ""
     for change in changes:
@@ -80,9 +87,10 @@ def command(
         raise click.exceptions.Exit(1)
 
 
-def _targets_to_delete(
+def _read_targets(
     words: tuple[str, ...], files: tuple[str, ...], namespace: str, *, recursive: bool
-) -> list[NamedObject]:
+) -> Callable[[ListStored], list[NamedObject]]:
+    """Return a function that gives the objects to delete. Those of a job depend on what is stored."""
     if words and files:
         raise click.UsageError("give either names or -f, not both")
     if not words and not files:
@@ -91,8 +99,12 @@ def _targets_to_delete(
         targets = parse_targets(words, namespace)
         if not all(target.name for target in targets):
             raise click.UsageError(f"no name given: name the {targets[0].kind.plural} to delete")
-        return targets
-    manifests = read_manifests(files, recursive=recursive)
+        return lambda _: targets
+    return partial(_targets_of_manifests, read_manifests(files, recursive=recursive), namespace)
+
+
+def _targets_of_manifests(given: Manifests, namespace: str, list_stored: ListStored) -> list[NamedObject]:
+    manifests = JobObjects(given, list_stored, namespace).to_delete()
     with add_location_to_errors(manifests):
         return [object_named_by_manifest(manifest, namespace) for manifest in manifests]
 
@@ -107,7 +119,7 @@ def object_named_by_manifest(manifest: Mapping[str, Any], namespace: str) -> Nam
 
 def _delete_from_store(
     settings: Settings,
-    targets: Sequence[NamedObject],
+    targets_in: Callable[[ListStored], list[NamedObject]],
     *,
     grace: int | None,
     ignore_not_found: bool,
@@ -116,6 +128,7 @@ def _delete_from_store(
     from ganger.cli.source.backends import open_for_reading
 
     with open_for_reading(settings, writable=not dry_run) as cluster:
+        targets = targets_in(lambda kind, place: cluster.list_objects(kind, namespace=place))
         if ignore_not_found:
             targets = [
                 target for target in targets if cluster.get_object(target.kind, target.key) is not None

@@ -9,9 +9,11 @@ from ganger.cli.source.objects import ApiObject, RequestResult
 from ganger.cli.source.remote_names import resolve_name_on_server
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.quantities import to_milli, to_whole_units
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.history.history import HistoryEntry
 from ganger.questions.named_objects import Purpose, ResolvedName
@@ -49,6 +51,25 @@ class RemoteObjectReader:
         listed = self._client.read(kube_api_path(kind, namespace or ""), ObjectListResponse, at=self._at)
         named = {"apiVersion": kind.api_version, "kind": kind.name}
         return sorted(({**named, **item} for item in listed.items), key=key_of)
+
+    def list_if_any(self, kind: Kind, namespace: str) -> list[ApiObject]:
+        """Do as `list_objects`, also before the cluster's first event."""
+        try:
+            return self.list_objects(kind, namespace)
+        except FromServer as refusal:
+            if refusal.reason == "NotFound":
+                return []
+            raise
+
+    def scheduler_names(self) -> tuple[str, ...]:
+        """The values of `schedulerName` that the cluster serves. Raises FromServer."""
+        try:
+            names = tuple(each["schedulerName"] for each in self._client.config()["profiles"])
+        except FromServer as refusal:
+            if refusal.reason != "NotFound":  # a cluster begins with its first event
+                raise
+            names = (DEFAULT_SCHEDULER,)
+        return SchedulerConfigured(scheduler_names=names).with_implied_names().scheduler_names
 
     def objects_and_table(
         self, kind: Kind, namespace: str | None, name: str = ""

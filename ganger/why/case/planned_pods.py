@@ -6,7 +6,7 @@ job.
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count
-from typing import NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
 from msgspec.structs import replace
@@ -19,6 +19,7 @@ from ganger.domain.state.gpu.minimum import has_minimum_with_followers
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
+from ganger.domain.workloads.jobs.group_requests import group_size
 from ganger.domain.workloads.jobs.job_view import group_named_by_templates
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.reader import PodRole
@@ -33,8 +34,11 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.trial.admitted_gangs import QueueAdditions
-from ganger.why.trial.job_submission import JobController, gang_declared_by_job
+from ganger.why.trial.job_submission import JobController
+from ganger.why.trial.planned_claims import group_claim_events
 from ganger.why.trial.trial import Trial
+
+_RULES_OF_A_GROUP: Final = frozenset({"schedulingConstraints", "resourceClaims"})
 
 
 class PlannedJob(NamedTuple):
@@ -53,6 +57,8 @@ class PlannedJob(NamedTuple):
     left_out: tuple[str, ...] = ()
     is_led: bool = False
     """Whether only leaders wait, which are tried with the Pods that follow them."""
+    merges_groups: bool = False
+    """Whether `gang` stands for several groups, and lacks their topology constraints and claims."""
 
     @property
     def pods(self) -> list[Pod]:
@@ -141,12 +147,14 @@ class _JobPlanner(JobController):
         priorities += [pods["spec"]["priority"] for _, pods in sets]
         policies = {pod.spec.preemption_policy for pod in self._waiting}
         policies |= {pods["spec"].get("preemptionPolicy", PREEMPT_LOWER) for _, pods in sets}
-        gang = self._add_gang(number, min(priorities), preempts=PREEMPT_LOWER in policies)
+        gang = self._add_gang(roles, number, min(priorities), preempts=PREEMPT_LOWER in policies)
         group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
         if gang is None and group is not None:
             self._trial.apply_events(self._group_update_events(self._leaves[0], number, min(priorities)))
         if label and group is not None:
             self._trial.apply_events([self._set_topology_event(self._trial.state.groups[group], label)])
+        if group is not None:
+            self._trial.apply_events(list(group_claim_events(self._trial, self._trial.state.groups[group])))
         self._trial.apply_events(self._ungate_pod_events(gang, is_single=number == 1 and not label))
         self._trial.apply_events(self._missing_pod_events(sets, group))
         for root in self._job.groups:
@@ -158,7 +166,11 @@ class _JobPlanner(JobController):
         first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
         entity = state.entity_of(first)
         reason = "" if entity else f"its Pods are for the scheduler {first.spec.scheduler}"
-        return PlannedJob(self._trial, entity, reason, self._roles, gang, tuple(self._left_out))
+        merges_groups = gang is not None and self._merges_groups()
+        left_out = tuple(self._left_out)
+        return PlannedJob(
+            self._trial, entity, reason, self._roles, gang, left_out, merges_groups=merges_groups
+        )
 
     def _topology_constraint(self, roles: Sequence[PodRole]) -> GangTopology:
         """Return the topology label that the Pod templates require; none if a queue places the job.
@@ -181,11 +193,32 @@ class _JobPlanner(JobController):
         """Return the topology key of the PodGroup that the Pods will join, by template or Job spec."""
         if group := group_named_by_templates(self._state, self._namespace, roles):
             return group.topology_key
-        top = self._top
-        if self._leaves or top is None or top.facts is None or (own := gang_declared_by_job(top)) is None:
+        if not self._requests or self._merges_groups() or not all(leaf.foreign for leaf in self._leaves):
             return None
-        terms = ManifestSection(own.objects[-1]).at("spec", "schedulingConstraints").items_of("topology")
-        return next((each.text("key") for each in terms), None)
+        constraints = ManifestSection(self._requests[0].terms).at("schedulingConstraints")
+        return next((each.text("key") for each in constraints.items_of("topology")), None)
+
+    def _merges_groups(self) -> bool:
+        """Whether the job asks for groups with rules of their own, which one gang of all its Pods loses."""
+        if not any(each.terms.keys() & _RULES_OF_A_GROUP for each in self._requests):
+            return False
+        assert self._top is not None
+        assert self._top.facts is not None
+        roles = self._top.facts.roles
+        return group_size(self._requests[0], roles) < sum(role.number for role in roles)
+
+    def _claims_of_gang(self, roles: Sequence[PodRole]) -> dict[str, Any]:
+        """Return the claims of the planned gang, as parts of its manifest.
+
+        The Pods of several groups share no claim. Their claims are left out, so that they are no false cause.
+        """
+        entries = dict.fromkeys(entry for role in roles for entry in self._entries_of_group(role))
+        claims = [
+            {"name": each.name, "resourceClaimName": each.claim, "resourceClaimTemplateName": each.template}
+            for each in entries
+        ]
+        needless = [{"name": each.name} for each in entries if self._merges_groups()]
+        return {"spec": {"resourceClaims": claims}, "status": {"resourceClaimStatuses": needless}}
 
     def _set_topology_event(self, group: Group, label: str) -> Payload:
         manifest = self._trial.manifest_at(group.manifest)
@@ -199,9 +232,13 @@ class _JobPlanner(JobController):
         spare = (self._job.wanted or 0) - (self._job.needed or self._job.wanted or 0)
         return max(number - spare, 1)
 
-    def _add_gang(self, number: int, priority: int, *, preempts: bool) -> str | None:
+    def _add_gang(
+        self, roles: Sequence[PodRole], number: int, priority: int, *, preempts: bool
+    ) -> str | None:
         """Add a PodGroup for all the job's Pods and return its key; None if none is needed."""
-        if not self._is_job or self._must_preserve_groups() or (number == 1 and not self._leaves):
+        claims = self._claims_of_gang(roles)
+        is_single_pod = number == 1 and not self._leaves and not claims["spec"]["resourceClaims"]
+        if not self._is_job or self._must_preserve_groups() or is_single_pod:
             return None
         names: Iterator[str] = (f"{self._job.ref.name[:200]}-planned-{index}" for index in count())
         if (recorded := gpu_policy_job_subject(self._case) or "").startswith(
@@ -219,7 +256,9 @@ class _JobPlanner(JobController):
                 "schedulingPolicy": {"gang": {"minCount": self._needed_pod_count(number)}},
                 "priority": priority,
                 "preemptionPolicy": PREEMPT_LOWER if preempts else "Never",
+                **claims["spec"],
             },
+            "status": claims["status"],
         }
         self._trial.apply_events(
             [PodGroupAdded(key=f"{self._namespace}/{name}", object=Raw(canonical_json(manifest)))]

@@ -26,6 +26,9 @@ from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
+RULES_OF_GROUPS: Final = "PodGroups"
+"""In `notJudged`: the job asks for several groups with rules of their own, and has no Pods yet."""
+
 _ROLE_TAINT_PREFIX: Final = "node-role.kubernetes.io/"
 _KINDS_THAT_DECIDE_FLAVOR: Final = ("LocalQueue", "ClusterQueue", "ResourceFlavor")
 
@@ -106,6 +109,9 @@ def _doubt_about_fit(plan: PlannedJob, opinion: DryRunDecision) -> UnknownReason
     if unread := unread_kinds_needed_by(opinion.before, plan.pods):
         kinds = describe_unread_kinds(opinion.before, unread)
         return UnknownReason(f"{fits}, but its claims may decide. {kinds}", ())
+    if plan.merges_groups:
+        rules = "the topology constraints and claims of its PodGroups are checked only once its Pods exist"
+        return UnknownReason(f"{fits}, but {rules}", (RULES_OF_GROUPS,))
     return None
 
 

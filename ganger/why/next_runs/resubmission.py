@@ -23,7 +23,6 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.workloads.controllers.kueue import queue_name_of
-from ganger.domain.workloads.jobs.job_pod_group import uses_spec_scheduling
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -162,7 +161,9 @@ class Resubmission:
             return []
         groups = [each for each in self._run.groups if _is_real_group(each)]
         leaves = [each for each in groups if each.kind == POD_GROUP.name]
-        if len(leaves) > 1 or uses_spec_scheduling(job.manifest):
+        state = self._logged.state
+        facts = facts_if_valid(readers_in(state)[job.kind], job.manifest, state)
+        if len(leaves) > 1 or (facts is not None and facts.groups):
             groups = []
         return [*groups, *self._run.deleted_companions([job, *groups])]
 

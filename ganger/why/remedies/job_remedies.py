@@ -12,7 +12,6 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import may_have_other_victims
 from ganger.domain.creation.containers import containers_of
-from ganger.domain.findings.commands import kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
@@ -22,10 +21,8 @@ from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.job_pod_group import MIN_COUNT, uses_spec_scheduling
 from ganger.domain.workloads.jobs.job_view import root_group_of, unshared_root_groups, view_of
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.read_kinds.policies import RUNTIME_CLASS
 from ganger.domain.workloads.trimming.required_topologies import KAI_PLACEMENT
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -44,8 +41,7 @@ from ganger.why.case.job_edits import (
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
 from ganger.why.counterfactuals.search_context import combine_remedies
-
-_JOB = BatchJobReader.declared
+from ganger.why.remedies.owned_groups import origin_of_changed_group, remedy_at_origin
 
 
 def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None:
@@ -111,7 +107,8 @@ class _RemedyTranslator:
             return self._template_remedy(change)
         if change.kind is Fix.WIDEN_TOPOLOGY and (at_source := _widen_in_owner_of_gang(self._case, change)):
             return at_source
-        if (of_job := _retarget_to_job_or_workload(self._case, change)) is not None:
+        if (origin := origin_of_changed_group(self._case, change)) is not None:
+            of_job = remedy_at_origin(self._case, change, origin)
             if change.kind is Fix.LOWER_MINIMUM and self._is_child_of_shared_tree(change.subjects[0]):
                 return self._with_smaller_job(of_job, change.subjects[0])
             return of_job
@@ -346,63 +343,6 @@ def _edited_object_keys(edit: Edit) -> Iterator[str]:
         yield edit.key
 
 
-# Moves a change of a PodGroup that the Job controller has made to where the controller takes it from.
-#
-# The controller writes minCount back, and makes a deleted PodGroup again as it was. Source: KEP-5547.
-
-
-def _retarget_to_job_or_workload(case: Case, change: Remedy) -> Remedy | None:
-    """Move a change of a Job's PodGroup to the Job or its Workload; None for any other change."""
-    if change.kind not in (Fix.LOWER_MINIMUM, *FEWER_RULES_KINDS) or change.pods or not change.subjects:
-        return None
-    if (source := _job_or_workload_of_group(case, change.subjects[0])) is None:
-        return None
-    ref, where = source
-    edits = change.edits
-    if any(part.ref == ref and part.facts for part in case.job.parts):
-        if change.kind == Fix.LOWER_MINIMUM:
-            rewrite = partial(_set_job_min_count, int(change.after or 0))
-        else:
-            rewrite = partial(_set_job_topology_level, change.after)
-        edits = (*edits, ChangeObject(_JOB.name, ref.key, rewrite))
-    change = replace(change, subjects=(ref.subject,), edits=edits)
-    if change.kind is Fix.WIDEN_TOPOLOGY:
-        return replace(change, phrase=_describe_widening(("the topology constraint of ", *where), change))
-    if change.kind != Fix.LOWER_MINIMUM:
-        words = (f"remove the topology constraint ({change.before}) from ", *where, ", and submit it again")
-        return replace(change, phrase=words)
-    size = int(change.after or 0)
-    change = replace(change, phrase=("lower minCount of ", *where, f" from {change.before} to {size}"))
-    if ref.kind != _JOB.kind.name:
-        return change
-    command = kubectl_set_field(ref, ("spec", *MIN_COUNT), size, group=_JOB.kind.group)
-    return replace(change, commands=(command,))
-
-
-def _job_or_workload_of_group(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
-    """Return the Job or Workload that a PodGroup was generated from, and a phrase naming it; or None."""
-    group = case.state.group_of(subject)
-    if group is None or group.foreign or group.kind != POD_GROUP:
-        return None
-    manifest = case.trial().manifest_at(group.manifest)
-    namespace, owners = manifest["metadata"]["namespace"], manifest["metadata"].get("ownerReferences") or ()
-    owner: Manifest = next((each for each in owners if each.get("controller")), {})
-    made_from = manifest["spec"].get("workloadRef")
-    if not made_from or (owner.get("apiVersion"), owner.get("kind")) != ("batch/v1", _JOB.kind.name):
-        return None
-    job = Ref(_JOB.kind.name, namespace, owner["name"])
-    read = next((part.manifest for part in case.job.parts if part.ref == job and part.facts), None)
-    if read is not None and read["spec"]["template"]["spec"].get("schedulingGroup"):
-        return None
-    # Only the Workload that the controller has made itself is an owner.
-    if any(each["kind"] == "Workload" for each in owners) or (
-        read is not None and uses_spec_scheduling(read)
-    ):
-        return job, (job,)
-    workload = Ref("Workload", namespace, made_from["workloadName"])
-    return workload, (f"the template {made_from['templateName']} in ", workload)
-
-
 def _widen_in_owner_of_gang(case: Case, change: Remedy) -> Remedy | None:
     """Name the job from which another system has made the gang; None if the user has made the gang.
 
@@ -416,23 +356,5 @@ def _widen_in_owner_of_gang(case: Case, change: Remedy) -> Remedy | None:
     top = case.job.parts[0]
     is_annotated = KAI_PLACEMENT in annotations_of(case, group)
     field = f"the annotation {KAI_PLACEMENT}" if is_annotated else "the required topology level"
-    phrase = _describe_widening((f"{field} of ", top.ref), change)
+    phrase = (f"change {field} of ", top.ref, f" from {change.before} to {change.after}, and submit it again")
     return replace(change, phrase=phrase, subjects=(top.ref.subject,))
-
-
-def _describe_widening(field: Phrase, change: Remedy) -> Phrase:
-    return ("change ", *field, f" from {change.before} to {change.after}, and submit it again")
-
-
-def _set_job_topology_level(level: str | None, job: Manifest) -> None:
-    """Replace the topology constraint that a Job declares, or remove it if `level` is None."""
-    scheduling = job["spec"].get("scheduling", {})
-    if scheduling.pop("schedulingConstraints", None) and level is not None:
-        scheduling["schedulingConstraints"] = {"topology": [{"key": level}]}
-
-
-def _set_job_min_count(size: int, job: Manifest) -> None:
-    parent = job["spec"]
-    for name in MIN_COUNT[:-1]:
-        parent = parent.setdefault(name, {})
-    parent[MIN_COUNT[-1]] = size

@@ -7,6 +7,7 @@ stands for the new group: it gets the size and the topology of the edited job.
 
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
+from functools import partial
 from typing import Any
 
 from msgspec import Raw
@@ -17,8 +18,9 @@ from ganger.domain.log.events import ObjectObserved, Payload, PodGroupUpdated
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY, TASK_MINIMUMS
-from ganger.domain.workloads.jobs.job_pod_group import uses_spec_scheduling
-from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.domain.workloads.jobs.group_requests import facts_in_cluster
+from ganger.domain.workloads.jobs.job_groups import minimum_of_group
+from ganger.domain.workloads.jobs.job_view import JobView, StoredWorkloads
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, read_job_facts
@@ -33,6 +35,7 @@ from ganger.why.trial.job_removal import (
     removal_events,
     source_objects_of,
 )
+from ganger.why.trial.requested_groups import groups_by_slot
 
 
 class EditedJob:
@@ -58,13 +61,28 @@ class EditedJob:
     def events_of_update(self, state: State) -> list[Payload]:
         """Return what the job's controller does after an edit in place."""
         facts = self._facts_in(state)
-        if self._reader.keeps_its_size and facts.roles != self._before.roles:
+        is_changed = (facts.roles, facts.groups) != (self._before.roles, self._before.groups)
+        if self._reader.keeps_its_size and is_changed:
             return self.events_of_resubmission(state)  # its controller would ignore the edit
         lost = JobObjects(pods=tuple(pod.key for pod in self._pods_lost_by_update(facts)))
         events = removal_events(state, lost)
         groups = self._groups_in(state)
-        if len(groups) == 1 and facts.roles != self._before.roles:
+        if facts.groups and is_changed:
+            events += self._updates_of_requested_groups(state, facts, lost)
+        elif len(groups) == 1 and facts.roles != self._before.roles:
             events += self._group_updates(state, groups[0], self._minimum_after(groups[0], facts))
+        return events
+
+    def _updates_of_requested_groups(self, state: State, facts: JobFacts, lost: JobObjects) -> list[Payload]:
+        """Give each group that keeps a Pod its new minimum. The other groups are made anew with the Pods."""
+        gone = set(lost.pods)
+        left = self._job._replace(pods=tuple(pod for pod in self._job.pods if pod.key not in gone), groups=())
+        slots = groups_by_slot(state, left, facts)
+        kept = {group.subject: (slot, group) for slot, group in slots.items() if group is not None}
+        native = (each.subject for each in self._groups_in(state) if not each.foreign)
+        events = removal_events(state, JobObjects(groups=tuple(each for each in native if each not in kept)))
+        for slot, group in kept.values():
+            events += self._group_updates(state, group, minimum_of_group(facts.groups[slot.request], facts))
         return events
 
     def events_of_resubmission(self, state: State) -> list[Payload]:
@@ -89,8 +107,10 @@ class EditedJob:
         return state.read_objects[self._reader.declared.name][self._job.ref.key].manifest
 
     def _facts_in(self, state: State) -> JobFacts:
-        return read_job_facts(
-            self._reader, self._reader.with_referenced_objects(self._manifest_in(state), state)
+        whole = self._reader.with_referenced_objects(self._manifest_in(state), state)
+        workloads = partial(StoredWorkloads, state, self._manifests_at, self._job.ref.namespace)
+        return facts_in_cluster(
+            read_job_facts(self._reader, whole), whole, state.kubernetes_version, workloads
         )
 
     def _groups_in(self, state: State) -> list[Group]:
@@ -116,7 +136,7 @@ class EditedJob:
         is_rollout = self._reader.rolls_out and _templates_of(facts) != _templates_of(self._before)
         if is_rollout or (facts.suspended and not self._before.suspended):
             return [pod for pod in job.pods if not pod.terminal]
-        if facts.roles == self._before.roles:
+        if facts.roles == self._before.roles and _rules_of_groups(facts) == _rules_of_groups(self._before):
             return []
         size = _size_of(facts)
         if self._reader.rolls_out and not job.groups:  # the Pods that stay have their claims
@@ -127,7 +147,7 @@ class EditedJob:
         """Return whether a controller would make such a group again, and ganger cannot."""
         manifest = self._manifest_of(group)
         if not group.foreign:
-            return not uses_spec_scheduling(self._manifest_in(state))
+            return not facts.groups
         if gang_system_of(manifest) == "Kueue":
             return _has_admission_checks(state, group) or not _can_predict_workload(self._base, self._job)
         return not is_implied_by_pods(manifest) and _schedulers_of(facts) == _schedulers_of(self._before)
@@ -203,6 +223,10 @@ def _size_of(facts: JobFacts) -> int:
 
 def _templates_of(facts: JobFacts) -> list[Mapping[str, Any]]:
     return [role.template or {} for role in facts.roles]
+
+
+def _rules_of_groups(facts: JobFacts) -> list[Mapping[str, Any]]:
+    return [each.terms for each in facts.groups]
 
 
 def _schedulers_of(facts: JobFacts) -> set[str]:

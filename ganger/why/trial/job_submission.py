@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from msgspec import Raw, json
 
 from ganger.advising.scheduler_verdicts import is_declared_by_labels
+from ganger.domain.devices.resource_claims import ClaimEntry, parse_claim_entries
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD
@@ -25,16 +26,14 @@ from ganger.domain.workloads.jobs.controller_additions import (
     doubts_about_additions,
     find_long_set_name,
 )
-from ganger.domain.workloads.jobs.job_pod_group import JobGangObjects, build_job_gang
-from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.domain.workloads.jobs.job_view import JobView, group_named_by_templates
 from ganger.domain.workloads.jobs.pods_of_jobs import (
     MADE_FOR_ROLE,
     PodMaker,
     owner_reference,
     roles_in_creation_order,
 )
-from ganger.domain.workloads.jobs.reader import JobPart, PodRole
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 from ganger.why.trial.admitted_gangs import (
@@ -44,8 +43,9 @@ from ganger.why.trial.admitted_gangs import (
     resolve_pod_priority,
     unplannable_sets_reason,
 )
-from ganger.why.trial.job_removal import source_objects_of
-from ganger.why.trial.planned_claims import PlannedClaims
+from ganger.why.trial.job_removal import group_deleted_event, source_objects_of
+from ganger.why.trial.planned_claims import PlannedClaims, group_claim_events
+from ganger.why.trial.requested_groups import group_new_pods
 from ganger.why.trial.trial import Trial
 
 
@@ -73,12 +73,17 @@ class JobController:
         self._waiting = [pod for pod in job.pending if pod.deletion is None]
         self._top = job.parts[0] if job.parts else None
         self._is_job = self._top is not None and self._top.ref == job.ref
+        facts = self._top.facts if self._top else None
+        self._requests = facts.groups if facts else ()
+        self._may_preempt = not (facts and facts.may_be_unread_gang)
         keys = (key for root in job.groups for key in trial.state.leaf_group_keys(root.kind, root.key))
         self._leaves = [trial.state.groups[key] for key in keys if key in trial.state.groups]
         if len(self._leaves) > 1 and any(is_declared_by_labels(self._trial, leaf) for leaf in self._leaves):
             # The labels go before the Workload that Kueue has for the same Pods, which leaves that one empty.
             with_pods = [leaf for leaf in self._leaves if trial.state.members_of(leaf.key).created_count]
             self._leaves = with_pods or self._leaves
+        if self._requests and not all(leaf.foreign for leaf in self._leaves):
+            self._leaves = [leaf for leaf in self._leaves if not leaf.foreign]  # and so do these groups
         self._roles: dict[str, PodRole] = {}
         self._left_out: dict[str, None] = {}
 
@@ -89,7 +94,7 @@ class JobController:
         sets, reason = self._pod_sets_of(roles)
         if reason or self._top is None:
             return False
-        if len(self._leaves) == 1 or gang_declared_by_job(self._top) is not None:
+        if len(self._leaves) == 1 or self._requests:
             return True
         return any(
             _pod_set_refers_to_gang(pods) or pods["spec"].get("schedulerName") in Kai.schedulers
@@ -107,14 +112,35 @@ class JobController:
         sets, reason = self._pod_sets_of(roles)
         if reason:
             return CreatedObjects([[]], reason)
-        has_group = len(self._leaves) == 1 and not any(_pod_set_refers_to_gang(pods) for _, pods in sets)
+        if not self._may_preempt and not any(_is_for_gang_scheduler(pods) for _, pods in sets):
+            # A gang that does not fit evicts no Pod, and it is not known which of these Pods are a gang.
+            sets = [(role, _without_preemption(pods)) for role, pods in sets]
+        chooses_group = self._requests or any(_pod_set_refers_to_gang(pods) for _, pods in sets)
+        has_group = len(self._leaves) == 1 and not chooses_group
         events = list(self._ungate_pod_events(None)) if self._placings else []
         events += self._missing_pod_events(sets, self._leaves[0].key if has_group else None)
         if has_group:
             created = self._in_existing_group(events, self._leaves[0])
         else:
             created = self._with_new_groups(events, needed, written)
+        if any(map(self._entries_of_group, roles)):
+            created = created._replace(steps=[self._with_group_claims(each) for each in created.steps])
         return created._replace(doubt=next(iter(self._left_out), created.doubt))
+
+    def _entries_of_group(self, role: PodRole) -> tuple[ClaimEntry, ...]:
+        """Return the `resourceClaims` of the group that the Pods of `role` will join."""
+        for request in self._requests:
+            if role.name.lower() in map(str.lower, request.roles):
+                return parse_claim_entries(request.terms)
+        named = group_named_by_templates(self._state, self._namespace, [role])
+        groups = [named] if named else self._leaves
+        return groups[0].entries if len(groups) == 1 else ()
+
+    def _with_group_claims(self, events: Sequence[Payload]) -> list[Payload]:
+        after = self._trial.fork().apply_events(events)
+        keys = dict.fromkeys(each.group for each in events if isinstance(each, PodAdded))
+        groups = (after.state.groups[key] for key in keys if key in after.state.groups)
+        return [*events, *(event for group in groups for event in group_claim_events(after, group))]
 
     def _in_existing_group(self, events: list[Payload], group: Group) -> CreatedObjects:
         from ganger.domain.workloads.controllers.gangs import with_inqueue_phase
@@ -143,12 +169,11 @@ class JobController:
             "namespace": self._namespace,
             "uid": top.uid,
         }
+        before: list[Payload] = [each for each in events if not isinstance(each, PodAdded)]
         groups: list[Manifest] = []
-        if (own := gang_declared_by_job(top)) is not None and not self._job.groups:
-            *groups, group = own.objects
-            groups.append({**group, "spec": {**group["spec"], "priority": pods[0]["spec"]["priority"]}})
-            pods = [{**pod, "spec": {**pod["spec"], **own.pod_spec}} for pod in pods]
-        before = [each for each in events if not isinstance(each, PodAdded)]
+        if self._requests:
+            groups, pods, replaced = group_new_pods(self._state, self._job, pods)
+            before += map(group_deleted_event, replaced)
         return create_pods_with_gang(self._trial, job, pods, needed, before=before, groups=groups)
 
     def _pod_sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
@@ -274,7 +299,7 @@ class JobController:
         maker = PodMaker(self._job.ref.name[:200], shared, self._job.pods, self._state.pods)
         for role, pods in sets:
             spec = _with_scheduling_group(pod_with_defaults(pods).ensured_spec.dump(), group)
-            claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
+            claims = PlannedClaims(self._trial, self._namespace, pods["spec"], self._entries_of_group(role))
             labels = {**by_uid, **pods["labels"], MADE_FOR_ROLE: role.name.lower()}
             metadata = {"labels": labels} | (
                 {"annotations": pods["annotations"]} if pods["annotations"] else {}
@@ -324,12 +349,6 @@ def create_pods_with_gang(
     return CreatedObjects(steps, gang.doubt, has_queue)
 
 
-def gang_declared_by_job(top: JobPart) -> JobGangObjects | None:
-    """Return the gang that a Job declares in `spec.scheduling`; None for any other job."""
-    is_job = top.declared is BatchJobReader.declared
-    return build_job_gang(top.manifest) if is_job and top.manifest is not None else None
-
-
 def _pod_set_refers_to_gang(pods: Manifest) -> bool:
     from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 
@@ -338,6 +357,16 @@ def _pod_set_refers_to_gang(pods: Manifest) -> bool:
         TrimmedPod,
     )
     return bool(pods["spec"].get("schedulingGroup")) or any(each.gang_name_of(pod) for each in ADAPTERS)
+
+
+def _is_for_gang_scheduler(pods: Manifest) -> bool:
+    from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
+
+    return adapter_for_scheduler(pods["spec"].get("schedulerName", "")) is not None
+
+
+def _without_preemption(pods: Manifest) -> Manifest:
+    return {**pods, "spec": {**pods["spec"], "preemptionPolicy": "Never"}}
 
 
 def _is_queue_gate(state: State, gate: str) -> bool:

@@ -1,16 +1,17 @@
-"""The claims that controllers will make for a Pod which does not exist yet."""
+"""The claims that controllers will make for a Pod or a PodGroup which does not exist yet."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import chain, count
 from typing import TYPE_CHECKING, Any
 
 from msgspec import Raw
 
 from ganger.domain.admission.claims.volume_claims import default_storage_class_name
-from ganger.domain.devices.resource_claims import parse_claim_entries
+from ganger.domain.devices.resource_claims import ClaimEntry, parse_claim_entries
 from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME_CLAIM,
     POD,
+    POD_GROUP,
     RESOURCE_CLAIM,
     RESOURCE_CLAIM_TEMPLATE,
     STORAGE_CLASS,
@@ -23,11 +24,13 @@ from ganger.domain.log.events import (
     PersistentVolumeClaimAdded,
     PersistentVolumeClaimDeleted,
     PodAdded,
+    PodGroupUpdated,
     ResourceClaimAdded,
     StorageClassAdded,
     StorageClassUpdated,
 )
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.objects import Group
 from ganger.why.trial.trial import Trial
 from ganger.worker.object_views import manifest_in
 
@@ -43,25 +46,25 @@ def count_claims_per_pod(spec: Mapping[str, Any]) -> int:
 class PlannedClaims:
     """The volume and device claims that controllers would create for each Pod of a valid spec.
 
-    `left_out` maps each volume that could not be simulated for a Pod to the reason.
+    A Pod gets no claim of its own for the entries that its group has, too (`of_group`): `group_claim_events`
+    makes those. `left_out` maps each volume that could not be simulated for a Pod to the reason.
     """
 
-    def __init__(self, trial: Trial, namespace: str, spec: Mapping[str, Any]) -> None:
+    def __init__(
+        self, trial: Trial, namespace: str, spec: Mapping[str, Any], of_group: Container[ClaimEntry] = ()
+    ) -> None:
         state, objects = trial.state, trial.new_batch()
         self.left_out: dict[str, str] = {}
         self._existing = state.volumes.claims
         self._device_claims = state.devices.claims
         self._unplannable: dict[str, str] = {}
         self._volumes: dict[str, Mapping[str, Any]] = {}
-        self._devices: dict[str, Mapping[str, Any]] = {}
         for volume in spec.get("volumes") or ():
             if "ephemeral" in volume:
                 template = volume["ephemeral"].get("volumeClaimTemplate") or {}
                 self._plan_volume(trial, objects, volume.get("name", ""), template.get("spec") or {})
-        for entry in parse_claim_entries(spec):
-            key = f"{namespace}/{entry.template}"
-            if entry.template and (found := objects.get(RESOURCE_CLAIM_TEMPLATE.name, key)):
-                self._devices[entry.name] = (found.get("spec") or {}).get("spec") or {}
+        own = (entry for entry in parse_claim_entries(spec) if entry not in of_group)
+        self._devices = _specs_from_templates(objects, namespace, own)
 
     def _plan_volume(self, trial: Trial, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
         """Plan a claim that stays unbound until scheduling. Any other volume can be in any zone."""
@@ -83,9 +86,7 @@ class PlannedClaims:
     ) -> Iterator[Payload]:
         """The events that add the claims of one Pod, and then the Pod."""
         pod, uid = metadata["name"], metadata["uid"]
-        owner = {"apiVersion": POD.api_version, "kind": POD.name, "name": pod, "uid": uid, "controller": True}
-        namespace = metadata["namespace"]
-        owned = {"namespace": namespace, "ownerReferences": [owner]}
+        namespace, owned = metadata["namespace"], _owned_by(POD, metadata)
         volumes = []
         for volume in spec.get("volumes") or ():
             name = volume.get("name", "")
@@ -105,20 +106,64 @@ class PlannedClaims:
                 yield PersistentVolumeClaimAdded(
                     key=f"{namespace}/{named['name']}", object=Raw(canonical_json(claim))
                 )
-        key = f"{namespace}/{pod}"
-        made = []
-        for name, asked in self._devices.items():
-            unused = self._unused_claim_name(namespace, f"{pod}-{name}")
-            claim = _build_manifest(RESOURCE_CLAIM, {**owned, "name": unused, "uid": f"{uid}-{name}"}, asked)
-            yield ResourceClaimAdded(key=f"{namespace}/{unused}", object=Raw(canonical_json(claim)))
-            made.append({"name": name, "resourceClaimName": unused})
+        claims, made = _device_claims_of(POD, metadata, self._devices, self._device_claims)
+        yield from claims
         body = _build_manifest(POD, metadata, {**spec, "volumes": volumes})
         body["status"] = {"resourceClaimStatuses": made}
-        yield PodAdded(key=key, group=group, object=Raw(canonical_json(body)))
+        yield PodAdded(key=f"{namespace}/{pod}", group=group, object=Raw(canonical_json(body)))
 
-    def _unused_claim_name(self, namespace: str, wanted: str) -> str:
+
+def group_claim_events(trial: Trial, group: Group) -> Iterator[Payload]:
+    """Yield the events that give a PodGroup the claims that it lacks. Its Pods share them."""
+    lacking = (entry for entry in group.entries if entry.name not in dict(group.generated))
+    if not (specs := _specs_from_templates(trial.new_batch(), group.namespace, lacking)):
+        return
+    manifest = trial.manifest_at(group.manifest)
+    claims, made = _device_claims_of(POD_GROUP, manifest["metadata"], specs, trial.state.devices.claims)
+    yield from claims
+    status = dict(manifest.get("status") or {})
+    status["resourceClaimStatuses"] = [*(status.get("resourceClaimStatuses") or ()), *made]
+    yield PodGroupUpdated(key=group.key, object=Raw(canonical_json({**manifest, "status": status})))
+
+
+def _specs_from_templates(
+    objects: "Batch", namespace: str, entries: Iterable[ClaimEntry]
+) -> dict[str, Mapping[str, Any]]:
+    """Return the spec of a new claim for each entry whose ResourceClaimTemplate exists, by its name."""
+    specs = {}
+    for entry in entries:
+        key = f"{namespace}/{entry.template}"
+        if entry.template and (found := objects.get(RESOURCE_CLAIM_TEMPLATE.name, key)):
+            specs[entry.name] = (found.get("spec") or {}).get("spec") or {}
+    return specs
+
+
+def _device_claims_of(
+    kind: Kind, owner: Mapping[str, Any], specs: Mapping[str, Mapping[str, Any]], taken: Container[str]
+) -> tuple[list[Payload], list[dict[str, str]]]:
+    """Return the events of the new ResourceClaims of a Pod or a group, and its `resourceClaimStatuses`."""
+    events: list[Payload] = []
+    statuses = []
+    namespace = owner["namespace"]
+    for entry, spec in specs.items():
+        wanted = f"{owner['name']}-{entry}"
         names = chain([wanted], (f"{wanted}-{number}" for number in count(2)))
-        return next(each for each in names if f"{namespace}/{each}" not in self._device_claims)
+        name = next(each for each in names if f"{namespace}/{each}" not in taken)
+        metadata = {**_owned_by(kind, owner), "name": name, "uid": f"{owner['uid']}-{entry}"}
+        claim = _build_manifest(RESOURCE_CLAIM, metadata, spec)
+        events.append(ResourceClaimAdded(key=f"{namespace}/{name}", object=Raw(canonical_json(claim))))
+        statuses.append({"name": entry, "resourceClaimName": name})
+    return events, statuses
+
+
+def _owned_by(kind: Kind, owner: Mapping[str, Any]) -> dict[str, Any]:
+    reference = {
+        "apiVersion": kind.api_version,
+        "kind": kind.name,
+        "name": owner["name"],
+        "uid": owner["uid"],
+    }
+    return {"namespace": owner["namespace"], "ownerReferences": [{**reference, "controller": True}]}
 
 
 def _is_class_gone(trial: Trial, name: str | None) -> bool:

@@ -27,7 +27,7 @@ from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues, kue
 from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.why.trial.job_removal import group_deleted_event
-from ganger.why.trial.planned_claims import PlannedClaims
+from ganger.why.trial.planned_claims import PlannedClaims, group_claim_events
 from ganger.why.trial.trial import Trial
 from ganger.worker.object_views import record_of
 
@@ -90,10 +90,12 @@ def create_pods_again(trial: Trial, pods: Sequence[RunObject], companions: Seque
         if each.kind == VOLCANO_POD_GROUP.name:
             manifest = with_inqueue_phase(manifest)
         trial.apply_events([_creation_event(each, manifest)])
-    events: list[Payload] = []
+    groups = {each.group: trial.state.groups[each.group] for each in pods if each.group in trial.state.groups}
+    events = [event for group in groups.values() for event in group_claim_events(trial, group)]
     for each in pods:
         pod = _as_new(trial, each, companions)
-        claims = PlannedClaims(trial, each.key.partition("/")[0], pod["spec"])
+        of_group = groups[each.group].entries if each.group in groups else ()
+        claims = PlannedClaims(trial, each.key.partition("/")[0], pod["spec"], of_group)
         events += claims.events_for_pod(pod["metadata"], pod["spec"], each.group)
     state = trial.apply_events(events).state
     records = (state.pods[each.key] for each in pods)

@@ -17,6 +17,7 @@ from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OwnerKind, 
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 from ganger.domain.workloads.jobs.unchecked_fields import (
     UNCHECKED,
+    has_unread_gang,
     unchecked_clauses,
     unchecked_fields_of_pod,
     with_unchecked_fields,
@@ -70,6 +71,8 @@ class AppWrapperReader(GeneralReader):
             unchecked=tuple(clause for each in inner for clause in each.unchecked),
             assumed=tuple(sentence for each in inner for sentence in each.assumed),
             adds_ports=any(each.adds_ports for each in inner),
+            other_gang=next((each.other_gang for each in inner if each.other_gang), ""),
+            may_be_unread_gang=any(each.may_be_unread_gang for each in inner),
         )
 
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
@@ -103,8 +106,9 @@ class AppWrapperReader(GeneralReader):
                 unchecked += (f"{facts.manager} manages the job in its {place}",)
             if facts.suspended:
                 unchecked += (f"the job in its {place} is suspended",)
-            if "scheduling" in ManifestSection(job).at("spec").fields:
+            if facts.groups or facts.joins or facts.may_be_unread_gang or has_unread_gang(job):
                 unchecked += (f"the gang of the job in its {place} was not checked",)
+                facts = facts._replace(may_be_unread_gang=True)
             owner = OwnerKind(reader.declared.kind.api_version, reader.declared.kind.name)
             roles = tuple(role._replace(owner=role.owner or owner) for role in facts.roles)
             facts = facts._replace(roles=roles, makes={**facts.makes, kind: 1}, unchecked=unchecked)

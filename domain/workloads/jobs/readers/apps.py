@@ -20,7 +20,7 @@ from ganger.domain.workloads.jobs.reader import (
     is_active,
     unfilled_roles,
 )
-from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked_fields
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 _REVISION: Final = "deployment.kubernetes.io/revision"
@@ -28,10 +28,6 @@ _CLAIM: Final = fields(
     "accessModes volumeMode", "storageClassName", resources=fields(requests=FieldContent.AMOUNTS)
 )
 CLAIM_TEMPLATES: Final = fields(metadata=fields("", "name"), spec=_CLAIM)
-_NO_GROUP: Final = (
-    "Its new Pods are assumed to be scheduled one by one: ganger does not simulate a Deployment's "
-    "spec.scheduling. A gang gets no nodes until its minimum fits."
-)
 _ORDERED_READY: Final = CreationOrder(
     "each Pod is created when the one before it is ready (OrderedReady)",
     ("main",),
@@ -97,8 +93,6 @@ class DeploymentReader(ReplicaSetReader):
         suspended = () if status.number("replicas", 0) else spec.path_if_true("paused")
         facts = super().parse_job(manifest)
         role = facts.roles[0]._replace(owner=OwnerKind("apps/v1", "ReplicaSet"))
-        if "spec.scheduling" in (manifest.get(UNCHECKED) or ()):
-            facts = facts._replace(assumed=(_NO_GROUP,), may_be_unread_gang=True)
         return facts._replace(roles=(role,), suspended=suspended, rolling=_rolling_update_limits(spec))
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:

@@ -13,15 +13,15 @@ from ganger.domain.kube.job_indexes import COMPLETION_INDEX, JOB_NAME, count_ind
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
-from ganger.domain.workloads.jobs.job_pod_group import (
-    GROUP_TEMPLATE,
-    SCHEDULING,
-    gang_minimum,
-    uses_spec_scheduling,
+from ganger.domain.workloads.jobs.group_requests import (
+    BLOCK_OF_PODS,
+    read_joined_workload,
+    read_request_of_job,
 )
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     JOB_OWNER,
+    JOINING_ANNOTATIONS,
     JobChild,
     JobFacts,
     JobReader,
@@ -45,7 +45,7 @@ JOB_SPEC: Final = fields(
     "backoffLimitPerIndex",
     "managedBy",
     podFailurePolicy=fields(rules=fields("action", onPodConditions=fields("type status"))),
-    scheduling=SCHEDULING,
+    scheduling=BLOCK_OF_PODS,
     template=FieldContent.POD_TEMPLATE,
 )
 
@@ -113,10 +113,19 @@ def job_pod_naming(name: str, *, is_indexed: bool) -> PodNaming:
     return PodNaming(f"{name}-{{index}}", tuple(index))
 
 
-def _explicit_min_count(spec: ManifestSection) -> int | None:
-    """Return the gang `minCount` that a Job's `spec.scheduling` sets explicitly, or None."""
-    is_stated = spec.at("scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
-    return gang_minimum(spec) if is_stated else None
+def _with_groups(facts: JobFacts, job: ManifestSection, name: str, owner: tuple[str, str] | None) -> JobFacts:
+    """Add the group that a Job, or a template of Jobs, asks for. `owner` is the Job's controller."""
+    groups = read_request_of_job(job.at("spec"), f"{name}-pgt-0", facts.roles[0], is_owned=owner is not None)
+    is_stated = job.at("spec", "scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
+    minimum = groups[0].min_count if groups and is_stated else None
+    return facts._replace(groups=groups, minimum=minimum, joins=read_joined_workload(job, owner))
+
+
+def _controller_of(job: ManifestSection) -> tuple[str, str] | None:
+    owners = (
+        each for each in job.at("metadata").items_of("ownerReferences") if each.path_if_true("controller")
+    )
+    return next(((each.text("kind"), each.text("name")) for each in owners), None)
 
 
 def _do_pods_need_each_other(spec: ManifestSection) -> bool | None:
@@ -158,7 +167,7 @@ class BatchJobReader(JobReader):
                 spec=JOB_SPEC,
                 status=fields("startTime ready succeeded failed failedIndexes", conditions=CONDITIONS),
             ),
-            annotations=(MIN_PARALLELISM, GROUP_TEMPLATE, EXCLUSIVE_JOBS, BY_NODE_SELECTOR),
+            annotations=(MIN_PARALLELISM, *JOINING_ANNOTATIONS, EXCLUSIVE_JOBS, BY_NODE_SELECTOR),
             if_managed="ready",
         )
     )
@@ -186,13 +195,12 @@ class BatchJobReader(JobReader):
         manager, ready = spec.non_default_managed_by(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {count_noun(ready, 'ready Pod')}")
         role = spec.build_pod_role("main", number, {}, {JOB_NAME: name, "job-name": name})
-        return JobFacts(
+        facts = JobFacts(
             (
                 role._replace(
                     naming=job_pod_naming(name, is_indexed=spec.text("completionMode") == "Indexed")
                 ),
             ),
-            minimum=_explicit_min_count(spec) if uses_spec_scheduling(manifest) else None,
             suspended=suspended,
             succeeded=status.first_true_condition(self.controller, *_SUCCEEDED),
             failed=failed,
@@ -207,6 +215,8 @@ class BatchJobReader(JobReader):
             pods_need_each_other=_do_pods_need_each_other(spec),
             evictions_survived=_count_survived_evictions(spec, status),
         )
+        whole = ManifestSection(manifest)
+        return _with_groups(facts, whole, name, _controller_of(whole))
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
         least = ManifestSection(manifest).at("metadata", "annotations").text(MIN_PARALLELISM)
@@ -232,13 +242,16 @@ class CronJobReader(JobReader):
             fields(
                 spec=fields(
                     "schedule timeZone suspend concurrencyPolicy startingDeadlineSeconds",
-                    jobTemplate=fields(metadata=fields(labels=FieldContent.LABELS), spec=JOB_SPEC),
+                    jobTemplate=fields(
+                        metadata=fields(
+                            annotations=fields("", " ".join(JOINING_ANNOTATIONS)), labels=FieldContent.LABELS
+                        ),
+                        spec=JOB_SPEC,
+                    ),
                 ),
                 status=fields("lastScheduleTime lastSuccessfulTime", active=fields(names="name")),
             ),
         ),
-        ".spec.jobTemplate.spec.scheduling.schedulingConstraints",
-        ".spec.jobTemplate.spec.scheduling.resourceClaims",
         ".spec.jobTemplate.spec.managedBy",
         ".spec.jobTemplate.spec.suspend",
     )
@@ -250,17 +263,17 @@ class CronJobReader(JobReader):
     in_the_way = "its present Job"
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
-        _, spec, _ = name_spec_and_status(manifest)
+        name, spec, _ = name_spec_and_status(manifest)
         job = spec.at("jobTemplate", "spec")
         role = job.build_pod_role("main", parallel_pod_count(job), {}, {})._replace(owner=JOB_OWNER)
-        return JobFacts(
+        facts = JobFacts(
             (role,),
-            _explicit_min_count(job),
             suspended=spec.path_if_true("suspend"),
             zero=job.path_if_zero("parallelism"),
             makes={BatchJobReader.declared.name: 1},
             pods_need_each_other=_do_pods_need_each_other(job),
         )
+        return _with_groups(facts, spec.at("jobTemplate"), name, (self.declared.kind.name, name))
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         return list(filter(_is_unfinished, children)) or sorted(children, key=_creation_sort_key)[-1:]

@@ -1,16 +1,27 @@
-"""JobSet. Source: jobset.x-k8s.io/v1alpha2."""
+"""JobSet. Source: jobset.x-k8s.io/v1alpha2, and for `spec.scheduling` the controller of JobSet 0.13."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
+from ganger.domain.workloads.jobs.group_requests import (
+    BLOCK_OF_JOBS,
+    BLOCK_OF_PODS,
+    MIN_COUNT,
+    as_unread_tree,
+    has_own_rules,
+    minimum_with_groups,
+    read_group_request,
+    read_request_of_job,
+)
+from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     JOB_OWNER,
     CreationOrder,
     ExclusivePlacement,
+    GroupRequest,
     JobChild,
     JobFacts,
     JobReader,
@@ -35,12 +46,16 @@ JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
 FOLLOWERS: Final = "the other Pods of a Job are created when its first one has a node (exclusive-topology)"
 _JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
+_JOB_INDEX: Final = "jobset.sigs.k8s.io/job-index"
 _PRIORITY: Final = "jobset.sigs.k8s.io/priority"
 PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
-UNCHECKED_OF_JOBS: Final = tuple(
-    f".spec.replicatedJobs[*].template.spec.{field}" for field in ("managedBy", "scheduling")
-)
-"""These fields are stored with the spec of each Job, but are not evaluated for a JobSet."""
+UNCHECKED_OF_JOBS: Final = ".spec.replicatedJobs[*].template.spec.managedBy"
+"""This field is stored with the spec of each Job, but is not evaluated for a JobSet."""
+SCHEDULING: Final = {
+    **BLOCK_OF_JOBS,
+    "replicatedJobs": {**BLOCK_OF_JOBS, **fields(names="targetReplicatedJobs", job=BLOCK_OF_PODS)},
+}
+WAITS_FOR_ITSELF: Final = "its PodGroup needs all its Pods at once, but some are created only when others run"
 
 
 class JobSetReader(JobReader):
@@ -61,6 +76,7 @@ class JobSetReader(JobReader):
                             metadata=fields(annotations=fields("", " ".join(PLACEMENT))), spec=JOB_SPEC
                         ),
                     ),
+                    scheduling=SCHEDULING,
                     startupPolicy=fields("startupPolicyOrder"),
                     failurePolicy=fields("maxRestarts"),
                 ),
@@ -71,7 +87,7 @@ class JobSetReader(JobReader):
             annotations=PLACEMENT,
             if_managed="ready",
         ),
-        *UNCHECKED_OF_JOBS,
+        UNCHECKED_OF_JOBS,
     )
     controller = "jobset-controller"
     name_label = JOB_SET_NAME
@@ -115,7 +131,7 @@ class JobSetReader(JobReader):
         manager = spec.non_default_managed_by(*self.managers)
         ready = sum(each.number("ready", 0) for each in status.items_of("replicatedJobsStatus"))
         runs = manager and 0 < begun - sum(succeeded.values()) <= ready
-        return JobFacts(
+        facts = JobFacts(
             tuple(roles),
             suspended=spec.path_if_true("suspend"),
             succeeded=status.first_true_condition(self.controller, "Completed"),
@@ -129,6 +145,12 @@ class JobSetReader(JobReader):
             makes={"Job.batch": begun},
             unchecked=tuple(unchecked),
         )
+        if spec.fields.get("scheduling") is None:
+            return _with_groups_of_jobs(facts, replicated)
+        facts = with_groups_of_set(facts, spec.at("scheduling"))
+        if any(roles_created_later(each, replicated) for each in facts.groups if each.is_gang):
+            return facts._replace(unchecked=(*facts.unchecked, WAITS_FOR_ITSELF))
+        return facts
 
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
         _, spec, status = name_spec_and_status(manifest)
@@ -167,6 +189,58 @@ class JobSetReader(JobReader):
         return missing
 
 
+def with_groups_of_set(facts: JobFacts, scheduling: ManifestSection) -> JobFacts:
+    """Add the groups that `spec.scheduling` of a JobSet, or of a runtime of Trainer, asks for.
+
+    Each is a gang by default. Rules on two levels ask for a tree of groups, which no release makes yet.
+    """
+    entries = scheduling.items_of("replicatedJobs")
+    nested = (each for each in entries if each.fields.get("job") is not None)
+    if any(map(has_own_rules, nested)) or (entries and has_own_rules(scheduling)):
+        return as_unread_tree(facts, scheduling)
+    if entries:
+        groups = tuple(request for entry in entries for request in _requests_of_entry(entry, facts.roles))
+    else:
+        groups = (read_group_request(scheduling, "all", facts.roles, is_gang_by_default=True),)
+    return facts._replace(groups=groups, minimum=minimum_with_groups(groups, facts.roles))
+
+
+def _requests_of_entry(entry: ManifestSection, roles: Sequence[PodRole]) -> Iterator[GroupRequest]:
+    """Yield one request for all Jobs of the entry's targets, or with `job`, one for each of these Jobs."""
+    targets = entry.fields.get("targetReplicatedJobs")
+    names = [role.name for role in roles]
+    if not targets or not isinstance(targets, list) or any(each not in names for each in targets):
+        field = format_path((*entry.path, "targetReplicatedJobs"))
+        raise ValueError(f"{field}: Invalid value: must be a list of the names of replicated jobs")
+    members = [role for role in roles if role.name in targets]
+    if entry.fields.get("job") is None:
+        yield read_group_request(entry, "-".join(targets), members, is_gang_by_default=True)
+        return
+    for role in members:
+        request = read_group_request(entry.at("job"), role.name, [role], is_gang_by_default=True)
+        yield request._replace(unit_label=_JOB_INDEX, minimum_at=(*request.path, *MIN_COUNT))
+
+
+def _with_groups_of_jobs(facts: JobFacts, replicated: Sequence[ManifestSection]) -> JobFacts:
+    """Add the groups that the Job controller makes for the Jobs whose own template has `scheduling`."""
+    groups = tuple(
+        request._replace(unit_label=_JOB_INDEX)
+        for each, role in zip(replicated, facts.roles, strict=True)
+        for request in read_request_of_job(each.at("template", "spec"), role.name, role, is_owned=True)
+    )
+    return facts._replace(groups=groups, minimum=minimum_with_groups(groups, facts.roles))
+
+
+def roles_created_later(request: GroupRequest, replicated: Sequence[ManifestSection]) -> tuple[str, ...]:
+    """Return the roles of a group that depend on another role of that group."""
+    return tuple(
+        each.text("name")
+        for each in replicated
+        if each.text("name") in request.roles
+        and any(awaited.text("name") in request.roles for awaited in each.items_of("dependsOn"))
+    )
+
+
 def is_follower_pod_refusal(message: str) -> bool:
     """Whether JobSet's webhook (0.12, pod_webhook.go) rejected a Pod only as its leader has no node yet."""
     return "follower pod node selector" in message or "leader pod not yet scheduled" in message
@@ -175,7 +249,7 @@ def is_follower_pod_refusal(message: str) -> bool:
 def _pod_naming(name: str, job: ManifestSection) -> PodNaming:
     """Return the name and label patterns for the Pods of a replicated job, which is Indexed by default."""
     naming = job_pod_naming(name, is_indexed=job.text("completionMode") != "NonIndexed")
-    of_job = (JOB_NAME, name), ("job-name", name), ("jobset.sigs.k8s.io/job-index", "{unit}")
+    of_job = (JOB_NAME, name), ("job-name", name), (_JOB_INDEX, "{unit}")
     return naming._replace(labels=(*of_job, *naming.labels), size=parallel_pod_count(job))
 
 

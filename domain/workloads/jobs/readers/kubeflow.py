@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.workloads.jobs.job_kind import read_job_kind
-from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path
 from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.jobs.reader import JOB_OWNER, CreationOrder, JobFacts
 from ganger.domain.workloads.jobs.readers.declared import JobKindReader
@@ -35,7 +35,8 @@ class TrainingJobReader(JobKindReader):
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse a job. Whatever `minAvailable` is, it needs all ranks unless it is elastic or a TFJob."""
-        facts, whole = super().parse_job(manifest)._replace(adds_ports=True), ManifestSection(manifest)
+        whole = ManifestSection(manifest)
+        facts = super().parse_job(manifest)._replace(adds_ports=True, other_gang=_gang_field_of(whole))
         is_elastic = whole.at("spec", "elasticPolicy").number("minReplicas", None) is not None
         if facts.minimum is None or is_elastic or self.declared.kind.name == "TFJob":
             return facts
@@ -61,7 +62,8 @@ class MPIJobReader(JobKindReader):
         facts = super().parse_job(manifest)
         owners = {} if manifest.get("apiVersion") == "kubeflow.org/v1" else {"launcher": JOB_OWNER}
         roles = tuple(role._replace(owner=owners.get(role.name)) for role in facts.roles)
-        return facts._replace(roles=roles, order=_LAUNCHER_LAST if waits else None)
+        gang = _gang_field_of(ManifestSection(manifest))
+        return facts._replace(roles=roles, order=_LAUNCHER_LAST if waits else None, other_gang=gang)
 
     def operator_signature(self, manifest: Mapping[str, Any] | None) -> OperatorSignature | None:
         """Return the name pattern of the operator. For v1, it also matches the training-operator."""
@@ -69,6 +71,14 @@ class MPIJobReader(JobKindReader):
         return (
             OperatorSignature("(?:mpi|training)-operator") if is_v1 else super().operator_signature(manifest)
         )
+
+
+def _gang_field_of(job: ManifestSection) -> str:
+    """Any `schedulingPolicy` is meant for a gang. Without `minAvailable`, that gang has all the Pods."""
+    policy = job.at("spec", "runPolicy", "schedulingPolicy")
+    if "minAvailable" in policy.fields:
+        return format_path((*policy.path, "minAvailable"))
+    return format_path(policy.path) if policy.fields else ""
 
 
 _DOCUMENTS: Final = msgspec.json.decode(pkgutil.get_data(__name__, "kubeflow_kinds.json") or b"")["items"]

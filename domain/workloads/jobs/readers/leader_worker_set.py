@@ -1,4 +1,4 @@
-"""LeaderWorkerSet. Source: leaderworkerset.x-k8s.io/v1."""
+"""LeaderWorkerSet. Source: leaderworkerset.x-k8s.io/v1, and for `spec.scheduling` its phase_one.go."""
 
 import re
 from collections import Counter
@@ -7,6 +7,13 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.group_requests import (
+    BLOCK_OF_JOBS,
+    BLOCK_OF_PODS,
+    as_unread_tree,
+    has_own_rules,
+    read_group_request,
+)
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     STATEFUL_SET_OWNER,
@@ -32,6 +39,11 @@ _SIZE: Final = "leaderworkerset.sigs.k8s.io/size"
 EXCLUSIVE_SUBGROUPS: Final = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"
 _GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"
 EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
+
+_SCHEDULING: Final = {
+    **BLOCK_OF_JOBS,
+    "replica": {**BLOCK_OF_JOBS, "leader": BLOCK_OF_PODS, "worker": BLOCK_OF_PODS},
+}
 
 _LEADER_READY: Final = CreationOrder(
     "workers are created when their leader is ready (LeaderReady)",
@@ -65,6 +77,7 @@ class LeaderWorkerSetReader(JobReader):
                         workerTemplate=FieldContent.POD_TEMPLATE,
                         volumeClaimTemplates=CLAIM_TEMPLATES,
                     ),
+                    scheduling=_SCHEDULING,
                 ),
                 status=fields(conditions=CONDITIONS),
             ),
@@ -96,7 +109,7 @@ class LeaderWorkerSetReader(JobReader):
         if topology := notes.text(EXCLUSIVE_GROUPS):
             leader = leader._replace(domains=ExclusivePlacement(topology, _GROUP_KEY, "group", 1, name))
             worker = worker._replace(domains=ExclusivePlacement(topology, _GROUP_KEY, "group", workers, name))
-        return JobFacts(
+        facts = JobFacts(
             (leader, worker),
             zero=spec.path_if_zero("replicas"),
             order=_creation_order(ManifestSection(manifest)),
@@ -107,6 +120,7 @@ class LeaderWorkerSetReader(JobReader):
             unchecked=by_subgroups if EXCLUSIVE_SUBGROUPS in notes.fields else (),
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
+        return facts if spec.fields.get("scheduling") is None else _with_groups(facts, spec)
 
     def stray_pods(self, name: str, pods: Sequence[Pod]) -> Sequence[Pod]:
         """Return the workers with the index 0, which count as leaders, and the workers that they got in turn.
@@ -141,6 +155,27 @@ class LeaderWorkerSetReader(JobReader):
             leader._replace(number=(groups if leader.number else 0) - leaders),
             worker._replace(number=workers - (len(active) - leaders)),
         ]
+
+
+def _with_groups(facts: JobFacts, spec: ManifestSection) -> JobFacts:
+    """Add the groups of the one level that `spec.scheduling` sets: the whole set, a replica, or a role.
+
+    The default is a gang for each replica. The other levels are gangs only if they say so.
+    """
+    whole, replica = spec.at("scheduling"), spec.at("scheduling", "replica")
+    is_by_role = any(replica.fields.get(role.name) is not None for role in facts.roles)
+    is_by_replica = has_own_rules(replica) or (whole.fields.get("replica") is not None and not is_by_role)
+    if has_own_rules(whole) + is_by_replica + is_by_role > 1:
+        return as_unread_tree(facts, whole)
+    if has_own_rules(whole):
+        return facts._replace(groups=(read_group_request(whole, "lws", facts.roles),))
+    if is_by_role:
+        requests = [read_group_request(replica.at(role.name), role.name, [role]) for role in facts.roles]
+    else:
+        requests = [read_group_request(replica, "replica", facts.roles, is_gang_by_default=True)]
+    size = (*spec.path, "leaderWorkerTemplate", "size")
+    groups = (each._replace(unit_label=_GROUP[0], minimum_at=size) for each in requests)
+    return facts._replace(groups=tuple(groups))
 
 
 def _with_claims_and_group_size(role: PodRole, group: ManifestSection, naming: PodNaming) -> PodRole:

@@ -199,6 +199,7 @@ class SparkApplicationReader(JobReader):
             failed=state_report
             if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried
             else None,
+            other_gang="spec.batchScheduler" if spec.text("batchScheduler") else "",
             order=CreationOrder("the driver creates the executors when it runs", ("executor",)),
             operator_status=OperatorStatus(OperatorProgress.WAITS, retry, state_report)
             if is_retried

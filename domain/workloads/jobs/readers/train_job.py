@@ -1,11 +1,11 @@
-"""TrainJob and its runtimes. Source: Kubeflow Trainer 2.3, pkg/runtime.
+"""TrainJob and its runtimes. Source: Kubeflow Trainer 2.3 and 2.4, pkg/runtime.
 
 The controller takes the JobSet in the runtime, patches it, sets the size and the resources of its trainer,
 and creates it. It stores a snapshot of the runtime. So once the JobSet exists, that alone determines the
 Pods.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.findings.phrase import Ref
@@ -17,8 +17,12 @@ from ganger.domain.workloads.jobs.reader import JobChild, JobFacts, JobReader, P
 from ganger.domain.workloads.jobs.readers.job_set import (
     JOB_SET_NAME,
     PLACEMENT,
+    SCHEDULING,
     UNCHECKED_OF_JOBS,
+    WAITS_FOR_ITSELF,
     JobSetReader,
+    roles_created_later,
+    with_groups_of_set,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked_fields
 from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read
@@ -59,11 +63,12 @@ def _declare_runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
     spec = fields(
         mlPolicy=fields("numNodes", mpi=fields("runLauncherAsNode"), torch={}, jax={}, xgboost={}),
         podGroupPolicy=fields(coscheduling={}),
+        scheduling=SCHEDULING,
         template=fields(
             metadata={**_METADATA, **_LABELS}, spec=merged_fields(_JOB_SET.declared.kept["spec"], _OF_STEPS)
         ),
     )
-    unchecked = (f".spec.template{path}" for path in (".spec.managedBy", *UNCHECKED_OF_JOBS))
+    unchecked = (f".spec.template{path}" for path in (".spec.managedBy", UNCHECKED_OF_JOBS))
     return with_unchecked_fields(ReadKind(kind, fields(spec=spec)), *unchecked)
 
 
@@ -113,10 +118,18 @@ class TrainJobReader(JobReader):
             return manifest
         if (runtime := find_manifest(state, kind, ref.key)) is None:
             return {**manifest, _RUNTIME: None}
-        if manifest.get(UNCHECKED):
-            return manifest  # patches that are not evaluated can also make its Pods fit
-        unchecked = [f"{path} of its {ref.kind}" for path in runtime.get(UNCHECKED) or ()]
-        return {**manifest, _RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
+        return _with_runtime(manifest, runtime)
+
+    def with_given_objects(
+        self, manifest: Mapping[str, Any], given: Iterable[Mapping[str, Any]]
+    ) -> Mapping[str, Any]:
+        ref = _runtime_ref(manifest)
+        for runtime in given:
+            metadata = ManifestSection(runtime).at("metadata")
+            is_in_place = not ref.namespace or metadata.text("namespace") in ("", ref.namespace)
+            if (runtime["kind"], metadata.text("name")) == (ref.kind, ref.name) and is_in_place:
+                return _with_runtime(manifest, runtime)
+        return manifest
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, status = name_spec_and_status(manifest)
@@ -133,16 +146,19 @@ class TrainJobReader(JobReader):
         if manifest[_RUNTIME] is None:
             return facts._replace(absent=_runtime_ref(manifest))
         try:
-            inner = _JOB_SET.parse_job(_build_job_set(manifest))
+            inner = _facts_of_job_set(manifest)
         except ValueError as error:
             raise ValueError(f"in the JobSet of its runtime, {error}") from None
         is_gang = "coscheduling" in ManifestSection(manifest).at(_RUNTIME, "spec", "podGroupPolicy").fields
-        circle = "its PodGroup needs all its Pods at once, but some are created only when others run"
         return facts._replace(
             roles=_roles_without_paths(inner.roles),
             order=inner.order,
             makes={**inner.makes, _JOB_SET.declared.name: 1},
-            unchecked=(*inner.unchecked, *([circle] if is_gang and inner.order else ())),
+            unchecked=(*inner.unchecked, *([WAITS_FOR_ITSELF] if is_gang and inner.order else ())),
+            minimum=inner.minimum,
+            other_gang="spec.podGroupPolicy of its runtime" if is_gang else "",
+            groups=tuple(each._replace(path=(), minimum_at=()) for each in inner.groups),
+            may_be_unread_gang=inner.may_be_unread_gang,
         )
 
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
@@ -159,6 +175,28 @@ class TrainJobReader(JobReader):
             if child.missing is not None:
                 return _roles_without_paths(child.missing)
         return super().missing_pods(manifest, facts, pods, children)
+
+
+def _with_runtime(train_job: Mapping[str, Any], runtime: Mapping[str, Any]) -> Mapping[str, Any]:
+    if train_job.get(UNCHECKED):
+        return train_job  # patches that are not evaluated can also make its Pods fit
+    unchecked = [f"{path} of its {_runtime_ref(train_job).kind}" for path in runtime.get(UNCHECKED) or ()]
+    return {**train_job, _RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
+
+
+def _facts_of_job_set(train_job: Mapping[str, Any]) -> JobFacts:
+    """Parse the JobSet of a TrainJob, with the groups that Trainer itself makes for its Pods.
+
+    Trainer's gangs do not wait for a role that depends on another member, such as MPI's launcher.
+    """
+    job_set, runtime = _build_job_set(train_job), ManifestSection(train_job[_RUNTIME]).at("spec")
+    facts = _JOB_SET.parse_job(job_set)
+    if runtime.fields.get("scheduling") is None:
+        return facts
+    facts = with_groups_of_set(facts, runtime.at("scheduling"))
+    replicated = ManifestSection(job_set).at("spec").items_of("replicatedJobs")
+    groups = (each._replace(later=roles_created_later(each, replicated)) for each in facts.groups)
+    return facts._replace(groups=tuple(groups))
 
 
 def _roles_without_paths(roles: Sequence[PodRole]) -> tuple[PodRole, ...]:

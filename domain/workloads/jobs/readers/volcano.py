@@ -90,6 +90,7 @@ class VolcanoJobReader(JobReader):
             failed=state_report if phase in (*_ABORTED, *_TERMINATED, "Failed") else None,
             order=CreationOrder(rule, later, "without dependsOn") if later else None,
             minimum_at=("spec", "minAvailable"),
+            other_gang="spec.minAvailable",
             resume=resume if phase in _ABORTED else "",
             adds_ports=any(each in spec.at("plugins").fields for each in _PLUGINS_WITH_PORTS),
             ending_policies=_ending_policies(spec, status),

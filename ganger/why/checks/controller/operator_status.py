@@ -3,20 +3,26 @@
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.kinds import WORKLOAD
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
+from ganger.domain.workloads.jobs.group_requests import describe_failed_join
 from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.reader import (
     CreationOrder,
     JobPart,
+    JoinedWorkload,
     OperatorProgress,
     OperatorStatus,
     is_active,
 )
+from ganger.domain.workloads.read_scope import has_listed_all, has_unreadable
 from ganger.why.case.case import Case
 from ganger.why.case.warnings import is_recent_warning
 from ganger.why.checks.check import Check
@@ -157,37 +163,69 @@ def _non_blocking_note_finding(summary: Phrase, *clauses: Phrase) -> Finding:
 
 
 class SchedulingBlockedConditionCheck(Check):
-    """A Job has the condition `SchedulingBlocked`, so it gets no Pods.
+    """A Job gets no Pods, because it cannot join its Workload, or has the condition `SchedulingBlocked`.
 
-    Its Workload, template or PodGroup is missing, or does not match the Job.
+    One of its two annotations, its Workload or the template is missing, or its PodGroup does not match it.
     Source: KEP-5547, and the Job controller's job_scheduling_manager.go after 1.37.
     """
 
     codes = ("controller.schedulingBlocked",)
 
     def applies(self, case: Case) -> bool:
-        """Return True if Pods are missing, except on a copy, where no controller writes a status."""
-        return case.forked_at is None and bool(case.job.missing)
+        return bool(case.job.missing)
 
     def run(self, case: Case) -> Iterator[Finding]:
+        """On a copy, no controller writes a status, so only the objects count."""
         for part, facts in unfinished_job_objects(case):
-            if facts.blocked is None or case.cached(enough_pods_run):
-                continue
-            if facts.blocked.reason in _NOT_FOUND:
-                fault = "its Workload, or the template in it, is missing"
-                helps = "create what the message names, or correct the annotations of the Job"
-            else:
-                fault = "its Workload or PodGroup does not match it"
-                helps = "correct the object or the annotation that the message names"
-            yield Finding(
-                code="controller.schedulingBlocked",
-                status=Effect.BLOCKS,
-                summary=(fault,),
-                clauses=((part.ref, " has the condition SchedulingBlocked, so it gets no new Pod"),),
-                said=facts.blocked,
-                remedies=(_fault_remedy(case, part, facts.blocked, helps),),
-            )
-            return
+            if facts.blocked is not None and case.forked_at is None and not case.cached(enough_pods_run):
+                yield self._finding_of_condition(case, part, facts.blocked)
+                return
+            if facts.joins is not None and all(each.foreign for each in case.job.groups):
+                yield self._finding_of_failed_join(case, part, facts.joins)
+                return
+
+    def _finding_of_condition(self, case: Case, part: JobPart, said: Quoted) -> Finding:
+        if said.reason in _NOT_FOUND:
+            fault = "its Workload, or the template in it, is missing"
+            helps = "create what the message names, or correct the annotations of the Job"
+        else:
+            fault = "its Workload or PodGroup does not match it"
+            helps = "correct the object or the annotation that the message names"
+        return Finding(
+            code=self.codes[0],
+            status=Effect.BLOCKS,
+            summary=(fault,),
+            clauses=((part.ref, " has the condition SchedulingBlocked, so it gets no new Pod"),),
+            said=said,
+            remedies=(_fault_remedy(case, part, said, helps),),
+        )
+
+    def _finding_of_failed_join(self, case: Case, part: JobPart, joined: JoinedWorkload) -> Finding:
+        workload = Ref(WORKLOAD.name, part.ref.namespace, joined.workload)
+        rule = ("the Job controller creates its Pods only when it has found that template of a Workload",)
+        finding = Finding(
+            code=self.codes[0], status=Effect.BLOCKS, summary=(describe_failed_join(joined),), clauses=(rule,)
+        )
+        if not (joined.workload and joined.template):
+            advice: Phrase = ("give ", part.ref, " both annotations, or neither")
+            rule = ("the Job controller creates no Pods for a Job with only one of these annotations",)
+            return replace(finding, clauses=(rule,), remedies=(Remedy(kind=Fix.RESUBMIT, phrase=advice),))
+        if joined.exists:
+            advice = ("submit ", part.ref, " with the name of a template that ", workload, " has")
+            return replace(finding, remedies=(Remedy(kind=Fix.RESUBMIT, phrase=advice),))
+        if not _has_read_workloads(case.original or case):
+            return replace(finding, status=Effect.UNKNOWN, summary=(workload, " was not read"))
+        advice = ("create ", workload, f" with the template {joined.template}")
+        create = Remedy(kind=Fix.CREATE_OBJECT, phrase=advice, subjects=(workload.subject,))
+        return replace(finding, remedies=(create,), absent=(f"{workload.kind} {workload.name}",))
+
+
+def _has_read_workloads(case: Case) -> bool:
+    """A saved cluster without any Workload may have been saved without that kind."""
+    state = case.state
+    if state.observed is None or has_listed_all(state, WORKLOAD):
+        return True
+    return bool(state.other_objects.get(WORKLOAD.name)) and not has_unreadable(state, WORKLOAD.name)
 
 
 class GenericControllerFaultCheck(Check):
