@@ -33,6 +33,8 @@ from ganger.domain.state.objects import PREEMPT_LOWER
 PROTECTION_FINALIZER = "scheduling.k8s.io/podgroup-protection"
 """The finalizer that blocks the deletion of a PodGroup while unfinished Pods refer to it."""
 
+ALL_NEEDS_A_GANG = "the disruptionMode `all` is not supported with the Basic scheduling policy"
+
 Policy = PodGroupSchedulingPolicy | CompositePodGroupSchedulingPolicy
 Constraints = PodGroupSchedulingConstraints | CompositePodGroupSchedulingConstraints
 Named = PodGroupTemplate | CompositePodGroupTemplate | PodGroupResourceClaim
@@ -124,7 +126,7 @@ def immutable_faults(path: str, new: Any, old: Any, fields: Sequence[str]) -> li
 def scheduling_policy_faults(path: str, policy: Policy | None) -> list[FieldError]:
     """The errors in a scheduling policy: exactly one must be set, and a gang needs its minimum."""
     gang = None if policy is None else policy.gang
-    found = _basic_or_gang_faults(path, policy)
+    found = basic_or_gang_faults(path, policy)
     if gang is not None:
         found += _min_count_faults(f"{path}.gang", gang)
     return found
@@ -136,7 +138,7 @@ def policy_update_faults(path: str, policy: Policy | None, old: Policy | None) -
         return []
     basic, gang = (None, None) if policy is None else (policy.basic, policy.gang)
     old_basic, old_gang = (None, None) if old is None else (old.basic, old.gang)
-    errors = _basic_or_gang_faults(path, policy)
+    errors = basic_or_gang_faults(path, policy)
     if (basic is None) != (old_basic is None):
         errors.append(faults.immutable(f"{path}.basic"))
     if gang is None and old_gang is not None:
@@ -212,8 +214,7 @@ def basic_disruption_faults(
     """Refuse the mode `all` with the policy `basic` (KEP-5710). The text is that of workloadbuilder."""
     if not is_basic(spec.scheduling_policy) or not is_mode_all(spec.disruption_mode):
         return []
-    text = "the disruptionMode `all` is not supported with the Basic scheduling policy"
-    return [faults.invalid(f"{path}.disruptionMode", "all", text)]
+    return [faults.invalid(f"{path}.disruptionMode", "all", ALL_NEEDS_A_GANG)]
 
 
 def is_basic(policy: Policy | None) -> bool:
@@ -270,7 +271,7 @@ def _workload_ref_faults(path: str, reference: WorkloadReference) -> list[FieldE
     return errors + required_dns_label_faults(f"{path}.templateName", reference.template_name)
 
 
-def _basic_or_gang_faults(path: str, policy: Policy | None) -> list[FieldError]:
+def basic_or_gang_faults(path: str, policy: Policy | None) -> list[FieldError]:
     basic, gang = (None, None) if policy is None else (policy.basic, policy.gang)
     given = [name for name, value in (("basic", basic), ("gang", gang)) if value is not None]
     return faults.exactly_one_faults(path, given, ("basic", "gang"))

@@ -1,9 +1,15 @@
 """The structs of Job and CronJob, without their status. Source: k8s.io/api/batch/v1, Kubernetes 1.37."""
 
 from ganger.domain.admission.api_types.core import PodTemplateSpec
-from ganger.domain.admission.api_types.go_types import Int32, Int64, Opaque
+from ganger.domain.admission.api_types.go_types import Int32, Int64
 from ganger.domain.admission.api_types.meta import LabelSelector, Object, ObjectMeta
-from ganger.domain.admission.api_types.structs import Empty, Struct
+from ganger.domain.admission.api_types.scheduling import (
+    DisruptionMode,
+    PodGroupResourceClaim,
+    PodGroupSchedulingConstraints,
+    PodGroupSchedulingPolicy,
+)
+from ganger.domain.admission.api_types.structs import Struct
 
 
 class PodFailurePolicyOnExitCodesRequirement(Struct):
@@ -36,30 +42,13 @@ class SuccessPolicy(Struct):
     rules: list[SuccessPolicyRule] | None = None
 
 
-class JobGang(Struct):
-    min_count: Int32 | None = None
-
-
-class JobSchedulingPolicy(Struct):
-    basic: Empty | None = None
-    gang: JobGang | None = None
-
-
-class JobTopology(Struct):
-    key: str | None = None
-
-
-class JobSchedulingConstraints(Struct):
-    topology: list[JobTopology] | None = None
-
-
 class JobSchedulingConfiguration(Struct):
     """A Job's `spec.scheduling`, behind the feature gate WorkloadWithJob."""
 
-    scheduling_policy: JobSchedulingPolicy | None = None
-    scheduling_constraints: JobSchedulingConstraints | None = None
-    disruption_mode: Opaque = None
-    resource_claims: list[Opaque] | None = None
+    scheduling_policy: PodGroupSchedulingPolicy | None = None
+    scheduling_constraints: PodGroupSchedulingConstraints | None = None
+    disruption_mode: DisruptionMode | None = None
+    resource_claims: list[PodGroupResourceClaim] | None = None
 
 
 class JobSpec(Struct):

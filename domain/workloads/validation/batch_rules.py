@@ -8,6 +8,7 @@ from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.claims.checks import Faults, items_with_paths
 from ganger.domain.workloads.validation.batch import BatchJob, CronJob, CronJobSpec, JobSpec, JobTemplateSpec
 from ganger.domain.workloads.validation.cron import ZONED_SCHEDULE, parse_cron_schedule
+from ganger.domain.workloads.validation.scheduling_blocks import scheduling_block_faults
 from ganger.domain.workloads.validation.templates import (
     enum_faults,
     negative_value_faults,
@@ -82,7 +83,7 @@ def job_spec_faults(path: str, spec: JobSpec, pod: Pod, claim_volumes: Collectio
     yield from negative_value_faults(path, spec)
     yield from _completion_mode_faults(path, spec)
     yield from _failure_policy_faults(path, spec)
-    yield from _gang_policy_faults(f"{path}.scheduling.schedulingPolicy", spec)
+    yield from _scheduling_faults(f"{path}.scheduling", spec)
     at, policy = f"{path}.template.spec.restartPolicy", pod.ensured_spec.restart_policy
     yield from (each for each in template_faults(f"{path}.template", pod, claim_volumes) if each.field != at)
     if policy == "Always":
@@ -124,15 +125,14 @@ def _failure_policy_faults(path: str, spec: JobSpec) -> Faults:
         )
 
 
-def _gang_policy_faults(path: str, spec: JobSpec) -> Faults:
-    if spec.scheduling is None or (policy := spec.scheduling.scheduling_policy) is None:
+def _scheduling_faults(path: str, spec: JobSpec) -> Faults:
+    if spec.scheduling is None:
         return
-    yield from faults.exactly_one_faults(path, list(policy.dump(unknown=False)), ("basic", "gang"))
-    if policy.gang is None or (least := policy.gang.min_count) is None:
+    yield from scheduling_block_faults(spec.scheduling.dump(), path)
+    policy = spec.scheduling.scheduling_policy
+    if policy is None or policy.gang is None or policy.gang.min_count is None:
         return
     parallelism = 1 if spec.parallelism is None else spec.parallelism
-    if least < 1:
-        yield faults.below_minimum(f"{path}.gang.minCount", least, 1)
-    elif least > parallelism:
+    if policy.gang.min_count > parallelism:
         rule = f"must not be greater than parallelism ({parallelism})"
-        yield faults.invalid(f"{path}.gang.minCount", least, rule)
+        yield faults.invalid(f"{path}.schedulingPolicy.gang.minCount", policy.gang.min_count, rule)

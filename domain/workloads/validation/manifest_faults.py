@@ -7,13 +7,11 @@ a template lacks is no fault, but a reason to doubt. Source: Kubernetes 1.34; th
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from functools import reduce
-from operator import getitem
 from typing import Any, Final, NamedTuple, TypeVar
 
 from ganger.domain.admission import faults
 from ganger.domain.admission.api_types.core import Pod, PodTemplateSpec
-from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, to_plain_json
+from ganger.domain.admission.api_types.go_types import WrongTypes
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, meta_faults
 from ganger.domain.admission.api_types.opaque_fields import misspelt_untyped_field_paths
 from ganger.domain.admission.api_types.structs import Struct, unknown_field_paths
@@ -46,6 +44,7 @@ from ganger.domain.workloads.validation.templates import (
     pod_from_template,
     template_faults,
 )
+from ganger.domain.workloads.validation.wrong_types import wrong_type_faults
 
 _S = TypeVar("_S", bound=Struct)
 _Readers = Mapping[str, JobReader]
@@ -296,16 +295,10 @@ def _parse_and_validate(struct: type[_S], value: Any, check: Callable[[_S], Faul
     try:
         made = struct.read(value)
     except WrongTypes as wrong:
-        return [_wrong_type_fault(value, each) for each in wrong.faults]
+        return wrong_type_faults(value, wrong)
     paths = (*unknown_field_paths(made), *misspelt_untyped_field_paths(made))
     unknown = [faults.forbidden(path, _UNKNOWN) for path in sorted(paths) if not _GATED_FIELDS.search(path)]
     return [*unknown, *check(made)]
-
-
-def _wrong_type_fault(manifest: Any, fault: TypeFault) -> FieldError:
-    value = to_plain_json(reduce(getitem, fault.path, manifest))
-    shown = "{...}" if isinstance(value, dict) else "[...]" if isinstance(value, list) else value
-    return faults.invalid(format_path(fault.path), shown, fault.rule)
 
 
 def _quantity_faults(manifest: Mapping[str, Any]) -> Faults:

@@ -1,0 +1,46 @@
+"""Validates the building blocks that a Job and the operators' jobs share in `spec.scheduling`.
+
+They have the rules of a PodGroup's fields, except that the policy and a gang's `minCount` are optional.
+Source: Kubernetes 1.37, the types WorkloadPodGroup… of k8s.io/api/scheduling/v1alpha3, and workloadbuilder.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from ganger.domain.admission import faults, groups
+from ganger.domain.admission.api_types.go_types import WrongTypes
+from ganger.domain.admission.api_types.scheduling import PodGroupSchedulingPolicy
+from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.workloads.validation.batch import JobSchedulingConfiguration
+from ganger.domain.workloads.validation.wrong_types import wrong_type_faults
+
+
+def scheduling_block_faults(
+    block: Mapping[str, Any], path: str, *, is_gang_by_default: bool = False
+) -> Faults:
+    """Yield the errors in the four building blocks of the section at `path`. Other fields are ignored.
+
+    `is_gang_by_default` says that the controller makes a gang if the section has no policy.
+    """
+    try:
+        scheduling = JobSchedulingConfiguration.read(dict(block))
+    except WrongTypes as wrong:
+        yield from wrong_type_faults(block, wrong, path)
+        return
+    policy, mode = scheduling.scheduling_policy, scheduling.disruption_mode
+    if policy is not None:
+        yield from _policy_faults(f"{path}.schedulingPolicy", policy)
+    constraints = scheduling.scheduling_constraints
+    yield from groups.topology_constraint_faults(f"{path}.schedulingConstraints", constraints)
+    yield from groups.disruption_mode_faults(f"{path}.disruptionMode", mode)
+    yield from groups.resource_claim_faults(f"{path}.resourceClaims", scheduling.resource_claims)
+    is_basic = not is_gang_by_default if policy is None else groups.is_basic(policy)
+    if is_basic and groups.is_mode_all(mode):
+        yield faults.invalid(f"{path}.disruptionMode", "", groups.ALL_NEEDS_A_GANG)
+
+
+def _policy_faults(path: str, policy: PodGroupSchedulingPolicy) -> Faults:
+    yield from groups.basic_or_gang_faults(path, policy)
+    min_count = None if policy.gang is None else policy.gang.min_count
+    if min_count is not None and min_count < 1:
+        yield faults.below_minimum(f"{path}.gang.minCount", min_count, 1)
