@@ -14,6 +14,8 @@ MAX_ERRORS: Final = 1000
 """The most field errors that one Invalid error lists."""
 
 MUST_BE_IMMUTABLE = "field is immutable"
+CANNOT_BE_SET = "field cannot be set once created"
+CANNOT_BE_CLEARED = "field cannot be cleared once set"
 
 REQUIRED = "FieldValueRequired"
 """The reason of a Cause for a missing field."""

@@ -142,9 +142,9 @@ def policy_update_faults(path: str, policy: Policy | None, old: Policy | None) -
     if (basic is None) != (old_basic is None):
         errors.append(faults.immutable(f"{path}.basic"))
     if gang is None and old_gang is not None:
-        errors.append(faults.invalid(f"{path}.gang", None, "field cannot be cleared once set"))
+        errors.append(faults.invalid(f"{path}.gang", None, faults.CANNOT_BE_CLEARED))
     elif gang is not None and old_gang is None:
-        errors.append(faults.invalid(f"{path}.gang", None, "field cannot be set once created"))
+        errors.append(faults.invalid(f"{path}.gang", None, faults.CANNOT_BE_SET))
     elif gang is not None:
         errors += _min_count_faults(f"{path}.gang", gang)
     return errors

@@ -56,19 +56,16 @@ class ClusterVersion(NamedTuple):
         return self.minor_of_applied_rules >= 38
 
     @property
-    def lacks_gangs_of_deployments(self) -> bool:
-        """Whether the version is known, and older than the feature gate WorkloadWithDeployment."""
-        return 0 < self.minor < 38
-
-    @property
     def has_beta_trees(self) -> bool:
         """Whether groups have the stricter rules, and the mutable `minGroupCount`, of KEP-6012 in beta."""
         return self.minor_of_applied_rules >= 38
 
     @property
+    def evidence_clause(self) -> str:
+        """A text such as `the API server is 1.36`."""
+        return _EVIDENCE[self.evidence].format(self.minor)
+
+    @property
     def description(self) -> str:
         """A text such as `rules of Kubernetes 1.36 (the API server is 1.36)`."""
-        return (
-            f"rules of Kubernetes 1.{self.minor_of_applied_rules} "
-            f"({_EVIDENCE[self.evidence].format(self.minor)})"
-        )
+        return f"rules of Kubernetes 1.{self.minor_of_applied_rules} ({self.evidence_clause})"

@@ -255,7 +255,7 @@ class NotWatched(Fact, frozen=True, kw_only=True):
 class KindListed(Fact, frozen=True, kw_only=True):
     """An API server has listed all objects of a kind. So an object that the log lacks does not exist.
 
-    Written for volumes and devices, and in a record for Nodes.
+    Written for each kind but Pods, Namespaces and PodDisruptionBudgets; for Nodes only in a record.
     """
 
     kind: str

@@ -10,21 +10,11 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.kube.alpha_groups import V1ALPHA1, V1ALPHA2
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, SCHEDULING, WORKLOAD
+from ganger.domain.kube.api_history import KIND_VERSIONS, UNRELEASED
+from ganger.domain.kube.kinds import NODE, SCHEDULING
 from ganger.domain.kube.version_rules import NEWEST, ClusterVersion
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
-
-_SERVED_BY: Final = {
-    (WORKLOAD.name, V1ALPHA1): (35, 35),
-    (WORKLOAD.name, V1ALPHA2): (36, 36),
-    (POD_GROUP.name, V1ALPHA2): (36, 36),
-    (COMPOSITE_POD_GROUP.name, "v1alpha3"): (37, NEWEST),
-    (COMPOSITE_POD_GROUP.name, "v1beta1"): (38, NEWEST),
-    **{(kind.name, version): (37, NEWEST) for kind in (POD_GROUP, WORKLOAD) for version in kind.versions},
-}
-"""The first and the last minor version that serve a kind in an API version."""
 
 _MINOR: Final = re.compile(r"v?1\.([0-9]{1,3})\b")
 
@@ -74,6 +64,7 @@ class VersionInference:
             return
         if parsed.status is not None and parsed.status.node_info is not None:
             self._kubelets = max(self._kubelets, parse_minor_version(parsed.status.node_info.kubelet_version))
-        served = _SERVED_BY.get((seen.kind, parsed.api_version.rpartition("/")[2] or seen.version))
-        if served is not None:
-            self._groups = max(self._groups, served)
+        version = parsed.api_version.rpartition("/")[2] or seen.version
+        served = KIND_VERSIONS.get((f"{seen.kind}.{seen.api_group}", version))
+        if served is not None and served.first != UNRELEASED:
+            self._groups = max(self._groups, (served.first, served.last or NEWEST))

@@ -16,6 +16,7 @@ from ganger.domain.kube.kinds import (
     POD_DISRUPTION_BUDGET,
     POD_GROUP,
     PRIORITY_CLASS,
+    SCHEDULING,
     VOLUME_KINDS,
     Kind,
 )
@@ -96,10 +97,10 @@ def optional_resources(needed: Sequence[Kind]) -> frozenset[str]:
 
 def listed_kind_name(api_group: str, kind: str) -> str | None:
     """Return the name under which the log records that a kind was listed; None if it need not."""
-    if (api_group, kind) in DECLARED or is_read_only_kind(api_group, kind):
-        return f"{kind}.{api_group}".removesuffix(".")
     own = SCHEDULING_KINDS_BY_NAME.get((api_group, kind))
-    return kind if (api_group, kind) in EVENTS or own is NODE or own in CLAIM_KINDS else None
+    if (api_group, kind) in EVENTS or own is NODE or own in CLAIM_KINDS or api_group == SCHEDULING:
+        return kind
+    return f"{kind}.{api_group}".removesuffix(".") if own is None else None
 
 
 @lru_cache(maxsize=256)

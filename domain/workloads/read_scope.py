@@ -6,7 +6,7 @@ Answers depend only on the value `ReadScope`. The sentences in `lacks` are for p
 from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Final
 
-from ganger.domain.kube.kinds import CLAIM_KINDS, NAMESPACE, NODE, POD, Kind
+from ganger.domain.kube.kinds import CLAIM_KINDS, NAMESPACE, NODE, POD, PRIORITY_CLASS, Kind
 from ganger.domain.kube.wording import plural
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.log.upcasters import stated_scope
@@ -166,8 +166,24 @@ def is_crd_not_installed(state: State, kind: Kind) -> bool:
 
     A dump or a record is no proof: its writer may not have known the kind, or a recorder may lack the right.
     """
-    is_live = state.observed is not None and state.observed.source == "api"
-    return is_live and may_lack_crd(state, kind) and has_listed_all(state, kind)
+    return is_live(state) and may_lack_crd(state, kind) and has_listed_all(state, kind)
+
+
+def may_have_turned_off(state: State, kind: Kind) -> bool:
+    """Whether an API server did not offer one of Kubernetes' kinds of groups or devices for listing.
+
+    Every cluster has PriorityClasses. The releases of ganger that do not log their list do not log the
+    lists of groups either, so their dumps and records say nothing about this.
+    """
+    listed = {name for name, _ in state.listed}
+    if PRIORITY_CLASS.name not in listed or kind.name in listed:
+        return False
+    return not is_listing_forbidden(state, kind) and kind.resource not in scope_of(state).incomplete
+
+
+def is_live(state: State) -> bool:
+    """Whether the objects come straight from an API server, and not from a dump or a record."""
+    return state.observed is not None and state.observed.source == "api"
 
 
 def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:

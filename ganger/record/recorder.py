@@ -15,7 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import POD, SCHEDULING
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.log.events import (
@@ -278,9 +278,9 @@ class Recorder:
             and role_change_events(self._cluster.state, hook.role)
         ):
             return True
-        is_declared = (scope.api_group, scope.kind) in DECLARED
+        shows_what_is_served = (scope.api_group, scope.kind) in DECLARED or scope.api_group == SCHEDULING
         return self._writer.needs_relist(scope.name) or (
-            is_declared and bool(self._missing_kind_listed_events(scope))
+            shows_what_is_served and bool(self._missing_kind_listed_events(scope))
         )
 
     def _missing_kind_listed_events(self, scope: Scope) -> list[KindListed]:

@@ -21,7 +21,6 @@ from ganger.domain.workloads.read_scope import has_listed_all, is_redacted, lack
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_events, job_kinds_among
-from ganger.domain.workloads.validation.apps_rules import deployment_version_faults
 from ganger.domain.workloads.validation.batch_rules import cron_time_zone_faults
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid, unknown_field_warnings
 from ganger.domain.workloads.validation.operators.registry import check_update_of_running_job
@@ -29,6 +28,7 @@ from ganger.domain.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
 from ganger.whatif.deleted_jobs import append_with_garbage
 from ganger.whatif.manifest_checks import validate_submitted_manifest
+from ganger.whatif.source_doubts import check_cluster_serves
 from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
 from ganger.why.trial.editing import (
     events_for_read_only_edit,
@@ -46,8 +46,9 @@ def apply_to_fork(
 ) -> list[RequestOutcome]:
     """Apply `manifests` to a fork, including kinds that ganger only reads; return an outcome per object.
 
-    Raises Refused for an invalid one. Jobs of unknown kinds are skipped. `accepted` names the objects that
-    passed the API server's dry run. JobKinds are logged first, and get no outcome.
+    Raises Refused for one that is invalid, or that the cluster does not serve. Jobs of unknown kinds are
+    skipped. `accepted` names the objects that passed the API server's dry run. JobKinds are logged first, and
+    get no outcome.
     """
     if declared_now := job_kind_events(cluster.state, job_kinds_among(manifests)):
         cluster.append(declared_now, actor=USER)
@@ -67,21 +68,30 @@ def apply_to_fork(
         )
     _validate_namespaces(cluster.state, named)
     named = [_with_server_defaults(cluster, each) for each in named]
-    outcomes = cluster.apply(
-        [
-            each
-            for each in named
-            if read_only_kind_of_manifest(each, readers) is None and not is_third_party_pod_group(each)
-        ]
-    )
-    for manifest in named:
+    applied = list(_apply_each(cluster, named, accepted))
+    return [
+        check_cluster_serves(cluster.state, manifest, outcome, is_accepted=_subject_of(manifest) in accepted)
+        for manifest, outcome in applied
+    ]
+
+
+def _apply_each(
+    cluster: Cluster, manifests: Sequence[dict[str, Any]], accepted: Container[str]
+) -> Iterator[tuple[dict[str, Any], RequestOutcome]]:
+    """Apply the kinds that ganger stores as one batch, and then the others; yield each with its outcome."""
+    readers = readers_in(cluster.state)
+    stored = [
+        each
+        for each in manifests
+        if read_only_kind_of_manifest(each, readers) is None and not is_third_party_pod_group(each)
+    ]
+    yield from zip(stored, cluster.apply(stored), strict=True)
+    for manifest in manifests:
         if is_third_party_pod_group(manifest):
-            outcomes.append(apply_pod_group(cluster, manifest))
+            yield manifest, apply_pod_group(cluster, manifest)
         elif (declared := read_only_kind_of_manifest(manifest, readers)) is not None:
-            outcomes.append(
-                _apply_read_only_kind(cluster, declared, manifest, _subject_of(manifest) in accepted)
-            )
-    return outcomes
+            is_accepted = _subject_of(manifest) in accepted
+            yield manifest, _apply_read_only_kind(cluster, declared, manifest, is_accepted)
 
 
 def _is_running_job(cluster: Cluster, manifest: dict[str, Any]) -> bool:
@@ -177,8 +187,6 @@ def _apply_read_only_kind(
         raise_if_invalid(
             manifest, cron_time_zone_faults(manifest, {} if existing is None else existing.manifest)
         )
-    if declared.name == "Deployment.apps" and not is_accepted:
-        raise_if_invalid(manifest, deployment_version_faults(manifest, state.kubernetes_version))
     minor = 0 if state.observed is None else state.observed.minor
     wanted, warnings = (
         (manifest, [])

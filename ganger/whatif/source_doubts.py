@@ -1,11 +1,14 @@
-"""Turns the verdict on a submitted job into "cannot tell", if the cluster's source does not support it."""
+"""Turns the verdict on a submitted job into "cannot tell", if the cluster's source does not support it.
+
+It also refuses a manifest that the cluster is known not to serve.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
-from ganger.domain.kube.kinds import NAMESPACE, NODE, POD
+from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, Kind
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -18,6 +21,9 @@ from ganger.domain.workloads.read_scope import (
     scope_of,
     unreadable_kinds_affecting,
 )
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
+from ganger.domain.workloads.validation.served_apis import find_unserved_uses
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
 
@@ -26,16 +32,67 @@ _UNKNOWN_SCOPE: Final = (
 )
 
 
+class DoubtedOutcome(RequestOutcome, frozen=True, kw_only=True):
+    """The outcome of a manifest with a kind or a field that the cluster may not serve, as `doubt` says."""
+
+    doubt: str
+
+
+def check_cluster_serves(
+    state: State, manifest: Mapping[str, Any], outcome: RequestOutcome, *, is_accepted: bool
+) -> RequestOutcome:
+    """Return `outcome`, with a doubt if the cluster may not serve all of `manifest`.
+
+    Raises BadRequest if it certainly does not. A passed dry run (`is_accepted`) settles the question for
+    Kubernetes' own kinds, but says nothing about the groups and Pods that an operator will create.
+    """
+    if is_accepted and not _is_custom_resource(outcome.kind):
+        return outcome
+    unserved = list(find_unserved_uses(_with_named_objects(state, manifest, outcome), state))
+    if not unserved:
+        return outcome
+    if not is_accepted:
+        raise_if_invalid(manifest, [each.fault for each in unserved if each.is_certain][:1])
+    return DoubtedOutcome(*astuple(outcome), doubt=unserved[0].doubt)
+
+
+def find_unserved_objects(
+    state: State,
+    outcomes: Sequence[RequestOutcome],
+    dry_run: DryRun,
+    skipped: Sequence[Mapping[str, Any]],
+) -> dict[str, str]:
+    """Return each applied object that the cluster may not serve, with the rest of a sentence about it.
+
+    A custom resource counts as served if its CRD is in `skipped`.
+    """
+    unserved = {}
+    for outcome in outcomes:
+        subject = f"{outcome.kind.name}/{outcome.key}"
+        if isinstance(outcome, DoubtedOutcome):
+            unserved[subject] = outcome.doubt
+        elif outcome.object is not None and _is_custom_resource(outcome.kind):
+            is_served = subject in dry_run.accepted or find_crd(outcome.object, skipped)
+            if not is_served and may_lack_crd(state, outcome.kind):
+                unlisted = f"the cluster did not list {outcome.kind.resource}"
+                unserved[subject] = f"is of a kind that may not be installed: {unlisted}"
+    return unserved
+
+
 def with_source_doubt(job: SubmittedJob, state: State, unserved: Mapping[str, str]) -> SubmittedJob:
-    """Return `job`, with "cannot tell" if there is a doubt. `unserved` is from `find_unserved_objects`."""
+    """Return `job`, with "cannot tell" if there is a doubt. `unserved` is from `find_unserved_objects`.
+
+    Any unserved object puts a start in doubt: `kubectl apply` would fail, and the job may depend on it.
+    """
     if job.starts is not False and scope_of(state).unknown:
         doubt = _UNKNOWN_SCOPE
     elif job.starts is not None and (kinds := _unreadable_kinds_that_may_decide(job, state)):
         doubt = describe_unreadable(kinds)
     elif job.starts and job.subject in unserved:
-        doubt = (
-            f"it fits, but its kind may not be installed: the cluster did not list {unserved[job.subject]}"
-        )
+        doubt = f"it fits, but it {unserved[job.subject]}"
+    elif job.starts and unserved:
+        other = next(iter(unserved))
+        doubt = f"it fits, but {other} {unserved[other]}"
     elif job.starts is not None and _may_depend_on_real_names(job, state):
         doubt = (
             f"the log is redacted: use its pseudonyms for the namespace {job.namespace} and for other names"
@@ -45,22 +102,22 @@ def with_source_doubt(job: SubmittedJob, state: State, unserved: Mapping[str, st
     return replace(job, starts=None, not_judged=doubt)
 
 
-def find_unserved_objects(
-    state: State,
-    outcomes: Sequence[RequestOutcome],
-    dry_run: DryRun,
-    skipped: Sequence[Mapping[str, Any]],
-) -> dict[str, str]:
-    """Return the resource of each applied object whose CRD may be neither installed nor in `skipped`."""
-    unserved = {}
-    for outcome in outcomes:
-        subject = f"{outcome.kind.name}/{outcome.key}"
-        if outcome.object is None:
-            continue
-        is_served = subject in dry_run.accepted or find_crd(outcome.object, skipped)
-        if not is_served and may_lack_crd(state, outcome.kind):
-            unserved[subject] = outcome.kind.resource
-    return unserved
+def _is_custom_resource(kind: Kind) -> bool:
+    """Kubernetes' own API groups have no dot, or end in `.k8s.io`. A user's kind of job can end so too."""
+    if "." not in kind.group:
+        return False
+    return not kind.group.endswith(".k8s.io") or is_job_kind(kind.qualified_name)
+
+
+def _with_named_objects(
+    state: State, manifest: Mapping[str, Any], outcome: RequestOutcome
+) -> Mapping[str, Any]:
+    """Return the manifest of a job with the objects that it names, such as the runtime of a TrainJob."""
+    reader = readers_in(state).get(outcome.kind.qualified_name)
+    if reader is None or not reader.named_kinds:
+        return manifest
+    stored = state.read_objects[reader.declared.name][outcome.key].manifest
+    return {**reader.with_referenced_objects(stored, state), **manifest}
 
 
 def _unreadable_kinds_that_may_decide(job: SubmittedJob, state: State) -> list[str]:

@@ -256,6 +256,19 @@ def test_a_kind_that_is_not_installed_is_refused_without_a_dry_run_too(ask, plan
 
 
 @needs_assets
+def test_gangs_that_kubernetes_1_34_lacks_are_refused_without_a_dry_run_too(ask, plane):
+    policy = {"schedulingPolicy": {"gang": {"minCount": 1}}}
+    for given in (
+        manifest("scheduling.k8s.io/v1beta1", "PodGroup", "train", spec=policy),
+        job(scheduling=policy),
+        job(pods=template(spec={"schedulingGroup": {"podGroupName": "train"}})),
+    ):
+        assert kubectl_apply(plane[1], [given], "--dry-run=server").returncode != 0
+        result = ask([given], "--dry-run=none")
+        assert (result.code, "(the API server is 1.34)" in " ".join(result.err.split())) == (2, True)
+
+
+@needs_assets
 def test_a_deleted_job_is_replaced_and_not_patched(ask):
     result = ask([job("old", template(image="other"))], "--delete", "jobs/old")
     assert (result.code, result.out.splitlines()[0]) == (0, "Job default/old would start")

@@ -105,15 +105,9 @@ def test_the_gang_of_a_deployment_is_never_said_to_start(ganger, replicas, gpu, 
     assert "does not simulate a Deployment's spec.scheduling" in unwrap(answer)
 
 
-@pytest.mark.parametrize(
-    ("minor", "policy", "error"),
-    [
-        (37, "gang", "spec.scheduling: Forbidden: needs Kubernetes 1.38"),
-        (38, "gagn", "spec.scheduling.schedulingPolicy.gagn: Forbidden: unknown field"),
-    ],
-)
-def test_a_deployment_is_refused_for_a_field_that_its_cluster_lacks(ganger, minor, policy, error):
-    assert error in whatif(ganger, two_nodes(minor), [deployment(2, policy)]).err
+def test_a_deployment_is_refused_for_a_misspelt_policy(ganger):
+    error = "spec.scheduling.schedulingPolicy.gagn: Forbidden: unknown field"
+    assert error in whatif(ganger, two_nodes(38), [deployment(2, "gagn")]).err
 
 
 def test_whatif_says_which_weight_it_gave_to_placements(ganger):

@@ -147,6 +147,54 @@ def test_job_with_min_count_above_parallelism_is_rejected():
         validate_submitted_manifest(manifest("Job", {"spec.scheduling.schedulingPolicy.gang.minCount": 2}))
 
 
+GANG = {"schedulingPolicy": {"gang": {}}}
+BASIC = {"schedulingPolicy": {"basic": {}}}
+IN_RACK = {"schedulingConstraints": {"topology": [{"key": "rack"}]}}
+SCHEDULING_AT = {"Job": "spec.scheduling", "CronJob": "spec.jobTemplate.spec.scheduling"}
+
+
+def scheduled(kind, scheduling):
+    return manifest(kind, {} if scheduling is None else {SCHEDULING_AT[kind]: scheduling})
+
+
+@pytest.mark.parametrize("kind", SCHEDULING_AT)
+def test_only_a_gang_can_be_disrupted_as_a_whole(kind):
+    together = {"disruptionMode": {"all": {}}}
+    validate_submitted_manifest(scheduled(kind, GANG | together))
+    with pytest.raises(BadRequest, match=f"{SCHEDULING_AT[kind]}.disruptionMode: .* Basic scheduling policy"):
+        validate_submitted_manifest(scheduled(kind, together))
+
+
+@pytest.mark.parametrize("kind", SCHEDULING_AT)
+@pytest.mark.parametrize(
+    ("old", "new", "error"),
+    [
+        (GANG | IN_RACK, GANG | IN_RACK | {"resourceClaims": [], "disruptionMode": None}, None),
+        (GANG, {"schedulingPolicy": {"gang": {"minCount": 1}}}, None),
+        ({"schedulingPolicy": {"gang": {"minCount": 1}}}, GANG, None),
+        (None, {}, ": Invalid value: null: field cannot be set once created"),
+        (GANG, None, ": Invalid value: null: field cannot be cleared once set"),
+        ({}, GANG, ".schedulingPolicy: Invalid value: null: field cannot be set once created"),
+        (GANG, {}, ".schedulingPolicy: Invalid value: null: field cannot be cleared once set"),
+        (GANG | IN_RACK, GANG, ".schedulingConstraints: Invalid value: null: field is immutable"),
+        (GANG, GANG | {"disruptionMode": {"single": {}}}, ".disruptionMode: Invalid value: null: field is"),
+        (GANG, GANG | {"resourceClaims": [{"name": "a", "resourceClaimName": "a"}]}, ".resourceClaims: Inv"),
+    ],
+)
+def test_an_update_of_scheduling_may_change_only_min_count(kind, old, new, error):
+    if error is None:
+        updated(scheduled(kind, new), scheduled(kind, old))
+    else:
+        with pytest.raises(BadRequest, match=re.escape(SCHEDULING_AT[kind] + error)):
+            updated(scheduled(kind, new), scheduled(kind, old))
+
+
+def test_only_a_cron_job_can_switch_its_policy():
+    updated(scheduled("CronJob", GANG), scheduled("CronJob", BASIC))
+    with pytest.raises(BadRequest, match="the basic/gang policy variant is immutable after creation"):
+        updated(scheduled("Job", GANG), scheduled("Job", BASIC))
+
+
 def test_the_resources_of_a_suspended_job_can_change_since_1_36():
     old, new = manifest("Job", SUSPENDED), manifest("Job", {**SUSPENDED, f"{MAIN}.resources.limits.cpu": 2})
     assert updated(new, old, 36) == (new, [])

@@ -3,13 +3,11 @@
 Source: dry runs on Kubernetes 1.34.
 """
 
-from collections.abc import Collection, Mapping
-from typing import Any
+from collections.abc import Collection
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.workloads.validation import apps
 from ganger.domain.workloads.validation.templates import (
     enum_faults,
@@ -32,13 +30,6 @@ def deployment_faults(deployment: apps.Deployment) -> Faults:
         if strategy.type == "Recreate" and strategy.rolling_update is not None:
             rule = "may not be specified when strategy `type` is 'Recreate'"
             yield faults.forbidden("spec.strategy.rollingUpdate", rule)
-
-
-def deployment_version_faults(manifest: Mapping[str, Any], version: ClusterVersion) -> Faults:
-    """Yield an error if a valid Deployment has a field that the cluster's version lacks."""
-    if version.lacks_gangs_of_deployments and manifest["spec"].get("scheduling") is not None:
-        rule = f"needs Kubernetes 1.38, but the {version.description} apply"
-        yield faults.forbidden("spec.scheduling", rule)
 
 
 def stateful_set_faults(stateful_set: apps.StatefulSet) -> Faults:

@@ -1,4 +1,4 @@
-"""Validates an update of a Job, or of a kind of apps/v1, as an API server does.
+"""Validates an update of a Job, a CronJob, or a kind of apps/v1, as an API server does.
 
 The cluster's copy is trimmed, with defaults, and with what controllers have written. So the
 trimmed forms of both are compared, with the same defaults. Source: Kubernetes 1.37, ValidateJobSpecUpdate.
@@ -16,6 +16,7 @@ from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.node_selectors import parse_selector, selects_labels
 from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_kinds.field_selection import select_fields
 from ganger.domain.workloads.trimming.declaration import ReadKind
@@ -25,6 +26,7 @@ from ganger.domain.workloads.validation.batch_rules import (
     NON_INDEXED,
 )
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
+from ganger.domain.workloads.validation.scheduling_blocks import scheduling_update_faults
 from ganger.domain.workloads.validation.templates import pod_from_template
 
 Json = Mapping[str, Any]
@@ -42,14 +44,19 @@ def validate_update(
 
     `minor` is the version of Kubernetes, or 0. Raises BadRequest if `manifest` changes an immutable field.
     """
-    if declared.kind.group not in ("apps", "batch") or declared.kind.name == "CronJob":
+    if declared.kind.group not in ("apps", "batch"):
         return manifest, []
     old = stored.get("spec")
-    if not isinstance(old, dict) or (before := _normalized_template(old)) is None:
+    if not isinstance(old, dict):
         return manifest, []
     new = select_fields(
         json.decode(json.encode(manifest["spec"])), declared.kept["spec"], declared.annotations
     )
+    if declared.kind.name == "CronJob":
+        raise_if_invalid(manifest, _cron_job_update_faults(new, old))
+        return manifest, []
+    if (before := _normalized_template(old)) is None:
+        return manifest, []
     if declared.kind.group == "apps":
         raise_if_invalid(manifest, _apps_update_faults(manifest["spec"], new, old, before))
         return manifest, []
@@ -83,18 +90,22 @@ def _job_update_faults(new: Json, old: Json, after: Json, before: Json) -> Fault
         yield _immutable_field_error("spec.completions", new["completions"])
     if (mode := new.get("completionMode", NON_INDEXED)) != old.get("completionMode", NON_INDEXED):
         yield _immutable_field_error("spec.completionMode", mode)
-    for field in ("managedBy", "scheduling"):
-        if field in new:
-            for path, value in _changed_paths_and_values(
-                f"spec.{field}", new[field], old.get(field), stated=True
-            ):
-                if not path.endswith(".gang.minCount"):
-                    yield _immutable_field_error(path, value)
+    if "managedBy" in new and new["managedBy"] != old.get("managedBy"):
+        yield _immutable_field_error("spec.managedBy", new["managedBy"])
+    yield from scheduling_update_faults(new.get("scheduling"), old.get("scheduling"), "spec.scheduling")
     for part, stated in (("metadata", True), ("spec", False)):
         found = _changed_paths_and_values(
             f"spec.template.{part}", after.get(part, {}), before.get(part, {}), stated=stated
         )
         yield from (_immutable_field_error(path, value) for path, value in found)
+
+
+def _cron_job_update_faults(new: Json, old: Json) -> Faults:
+    after, before = (ManifestSection(spec).at("jobTemplate", "spec").fields for spec in (new, old))
+    path = "spec.jobTemplate.spec.scheduling"
+    return scheduling_update_faults(
+        after.get("scheduling"), before.get("scheduling"), path, may_switch_policy=True
+    )
 
 
 def _apps_update_faults(written: Json, new: Json, old: Json, before: Json) -> Faults:

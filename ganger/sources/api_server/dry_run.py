@@ -14,6 +14,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.workloads import kubectl_apply
 from ganger.domain.workloads.undeclared_kinds import matches_kind_word
+from ganger.domain.workloads.validation.served_apis import describe_dropped_field
 from ganger.sources.api_server.client import ApiClient, Reply
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused
@@ -69,6 +70,8 @@ class DryRunSender:
                 ref, written, doubt=refusal.why_apply_may_succeed(earlier, deletes=bool(self._deleted))
             )
         returned = self._client.decode_body(reply.body, dict[str, Any], path)
+        if dropped := describe_dropped_field(manifest, returned):
+            return DryRunAnswer(ref, written, doubt=dropped)
         judged, warnings = kubectl_apply.manifest_from_dry_run(manifest, returned, is_new=is_new)
         warnings += () if kubectl_apply.is_secret(ref) else reply.warnings
         return DryRunAnswer(replace(ref, name=judged["metadata"].get("name") or ref.name), judged, warnings)
