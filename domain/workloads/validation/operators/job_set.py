@@ -4,9 +4,13 @@ from typing import Final
 
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.validation.operators.field_checks import job_name_faults
+from ganger.domain.workloads.validation.operators.field_checks import NOT_NEGATIVE, Schema, job_name_faults
 
 _LONGEST_DNS_LABEL: Final = 63
+_JOB_SPEC: Final[Schema] = {"completionMode": str, "completions": NOT_NEGATIVE}
+SPEC: Final[Schema] = {
+    "replicatedJobs": [{"name": str, "replicas": NOT_NEGATIVE, "template": {"spec": _JOB_SPEC}}]
+}
 
 
 def webhook_faults(job: ManifestSection) -> Faults:
