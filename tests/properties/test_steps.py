@@ -19,7 +19,7 @@ from ganger.testing.strategies import MACHINE_ACTIONS, memory_clusters
 from support.paths import DATA, REPO
 from support.suite.rounds import rounds
 
-RELEASE = DATA / "releases/a935f2d5"
+RELEASE = DATA / "releases/739d8f84"
 
 
 def lane_at(entry, time):
