@@ -162,21 +162,29 @@ class DevicePicks:
         return None
 
     def _constraint_obstacle(self, pick: DevicePick) -> ConstraintBroken | None:
+        """Return the first constraint that the device breaks, together with the devices chosen so far.
+
+        For matchAttribute, one value must be common to all devices. For distinctAttribute, no two devices may
+        share a value. Source: k8s.io/api, DeviceConstraint.
+        """
         for constraint in pick.claim.spec.constraints:
             if not constraint.covers_request(pick.request):
                 continue
             value = pick.device.attribute(constraint.attribute)
             if value is None:
                 return ConstraintBroken(constraint, None)
-            others = (
-                one
+            chosen = (
+                one.device.attribute(constraint.attribute)
                 for one in self.stack
                 if one.claim is pick.claim and constraint.covers_request(one.request)
             )
-            if any(
-                (one.device.attribute(constraint.attribute) == value) == constraint.distinct for one in others
-            ):
-                return ConstraintBroken(constraint, value[1])
+            others = [each for each in chosen if each is not None]
+            if constraint.distinct:
+                is_met = not any(map(value.shares_a_value_with, others))
+            else:
+                is_met = value.shares_a_value_with(*others)
+            if not is_met:
+                return ConstraintBroken(constraint, str(value))
         return None
 
     def _counter_obstacle(self, device: PublishedDevice) -> CounterShort | None:

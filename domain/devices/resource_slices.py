@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from fractions import Fraction
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -108,6 +108,26 @@ CounterId: TypeAlias = tuple[str, str]
 """The name of a counter set of a pool, and that of a counter in it."""
 
 
+_ATTRIBUTE_TYPES = ("string", "int", "bool", "version")
+"""The fields of an attribute with one value. The field for a list has the plural name."""
+
+
+class AttributeValues(NamedTuple):
+    """The type and the values of a device's attribute. A single value counts as a list of one."""
+
+    type: str
+    values: tuple[str, ...]
+
+    def __str__(self) -> str:
+        return self.values[0] if len(self.values) == 1 else f"[{', '.join(self.values)}]"
+
+    def shares_a_value_with(self, *others: "AttributeValues") -> bool:
+        """Whether one value is in this attribute and in all `others`. Values of two types always differ."""
+        if any(other.type != self.type for other in others):
+            return False
+        return any(all(value in other.values for other in others) for value in self.values)
+
+
 class PublishedDevice:
     """An immutable device from a ResourceSlice. It caches the results of CEL selectors in `answers`.
 
@@ -126,12 +146,17 @@ class PublishedDevice:
             self.counters += parse_counters(consumed.get("counterSet") or "", consumed)
         self.answers: dict[str, tuple[bool | str, int]] = {}
 
-    def attribute(self, qualified_name: str) -> tuple[str, str] | None:
-        """Return an attribute's (type, value), or None. A name without a domain is in the driver's."""
+    def attribute(self, qualified_name: str) -> AttributeValues | None:
+        """Return an attribute's type and values, or None. A name without a domain is in the driver's."""
         attributes = self.manifest.get("attributes") or {}
         short_name = qualified_name.removeprefix(f"{self.id.driver}/")
         typed = attributes.get(qualified_name) or attributes.get(short_name) or {}
-        return next(((kind, str(value)) for kind, value in typed.items() if value is not None), None)
+        for kind in _ATTRIBUTE_TYPES:
+            if (value := typed.get(kind)) is not None:
+                return AttributeValues(kind, (str(value),))
+            if isinstance(values := typed.get(f"{kind}s"), list):
+                return AttributeValues(kind, tuple(map(str, values)))
+        return None
 
 
 def parse_counters(counter_set: str, entry: Mapping[str, Any]) -> tuple[tuple[CounterId, Fraction], ...]:

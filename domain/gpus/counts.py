@@ -113,7 +113,7 @@ def count_device_gpus(devices: Iterable[GpuDevice]) -> Gpus:
 
 
 def _first_attribute_value(device: PublishedDevice, names: Iterable[str]) -> str:
-    return next((found[1] for found in map(device.attribute, names) if found is not None), "")
+    return next((str(found) for found in map(device.attribute, names) if found is not None), "")
 
 
 class PodGpus(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defaults=True):

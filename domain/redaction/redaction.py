@@ -583,9 +583,8 @@ class _DeviceRedactor(Redactor):
                 return super()._redact_field(field, value)
 
     def _redact_attribute(self, name: str, value: Any) -> Any:
-        stays = (isinstance(value, dict) and "version" in value) or gpu_shares.is_gpu_partition_attribute(
-            name, value
-        )
+        is_version = isinstance(value, dict) and ("version" in value or "versions" in value)
+        stays = is_version or gpu_shares.is_gpu_partition_attribute(name, value)
         return value if stays or name.rpartition("/")[2] in self._selected else self._redact_field("", value)
 
 

@@ -1,4 +1,7 @@
-"""The structs of devices, without alpha fields. Source: k8s.io/api/resource/v1, Kubernetes 1.37."""
+"""The structs of devices. Of the alpha fields, they have only the lists of an attribute.
+
+Source: k8s.io/api/resource/v1, Kubernetes 1.37.
+"""
 
 from ganger.domain.admission.api_types.core import NodeSelector
 from ganger.domain.admission.api_types.go_types import Int64, Opaque, Quantity, Time
@@ -38,6 +41,10 @@ class DeviceAttribute(Struct):
     bool_: bool | None = None
     string: str | None = None
     version: str | None = None
+    ints: list[Int64] | None = None
+    bools: list[bool] | None = None
+    strings: list[str] | None = None
+    versions: list[str] | None = None
 
 
 class CapacityRequestPolicyRange(Struct):

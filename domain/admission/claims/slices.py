@@ -42,6 +42,7 @@ from ganger.domain.kube.quantities import parse_quantity
 
 _MOST_DEVICES = 128
 _MOST_PROPERTIES = 32
+_MOST_ATTRIBUTE_VALUES = 48
 _MOST_TAINTS = 16
 _MOST_CONDITIONS = 4
 _LONGEST_VALUE = 64
@@ -143,6 +144,9 @@ def _attribute_and_capacity_faults(path: str, device: Device) -> Faults:
     if (count := len(attributes) + len(capacities)) > _MOST_PROPERTIES:
         text = f"the total number of attributes and capacities must not exceed {_MOST_PROPERTIES}"
         yield faults.invalid(path, count, text)
+    if (count := sum(map(_count_values, attributes.values()))) > _MOST_ATTRIBUTE_VALUES:
+        text = f"the total number of attribute values must not exceed {_MOST_ATTRIBUTE_VALUES}"
+        yield faults.invalid(path, count, text)
     for name, attribute in attributes.items():
         at = f"{path}.attributes[{name}]"
         yield from attribute_name_faults(at, name)
@@ -157,19 +161,35 @@ def _attribute_and_capacity_faults(path: str, device: Device) -> Faults:
             yield faults.forbidden(f"{at}.requestPolicy", "allowMultipleAllocations must be true")
 
 
+def _count_values(attribute: DeviceAttribute) -> int:
+    lists = (attribute.ints, attribute.bools, attribute.strings, attribute.versions)
+    return sum(len(each or ()) for each in lists) or 1
+
+
 def _attribute_faults(path: str, attribute: DeviceAttribute) -> Faults:
     values = attribute.dump(unknown=False)
     for field, value in values.items():
-        if isinstance(value, str) and len(value.encode()) > _LONGEST_VALUE:
-            yield faults.too_long(f"{path}.{field}", _LONGEST_VALUE)
-        elif field == "version" and not _is_semver(value):
-            yield faults.invalid(
-                f"{path}.version", value, "must be a string compatible with semver.org spec 2.0.0"
-            )
+        at, is_version = f"{path}.{field}", field in ("version", "versions")
+        if not isinstance(value, list):
+            yield from _attribute_value_faults(at, value, is_version=is_version)
+            continue
+        if not value:
+            yield faults.invalid(at, value, "must not be empty if specified")
+        for item_path, item in items_with_paths(at, value):
+            yield from _attribute_value_faults(item_path, item, is_version=is_version)
     if not values:
         yield faults.required(path, "exactly one value must be specified")
     elif len(values) > 1:
         yield faults.invalid(path, values, "exactly one value must be specified")
+
+
+def _attribute_value_faults(path: str, value: object, *, is_version: bool) -> Faults:
+    if not isinstance(value, str):
+        return
+    if len(value.encode()) > _LONGEST_VALUE:
+        yield faults.too_long(path, _LONGEST_VALUE)
+    elif is_version and not _is_semver(value):
+        yield faults.invalid(path, value, "must be a string compatible with semver.org spec 2.0.0")
 
 
 def _is_semver(text: str) -> bool:

@@ -450,9 +450,17 @@ def _rewrite_slice_for_node(node: str, manifest: Manifest) -> None:
 
 def _replace_device_uuids(node: str, device: Manifest) -> None:
     """Give a copied device new, deterministic UUIDs, so that selectors for the original miss it."""
+
+    def new_uuid(old: str) -> str:
+        return sha256(f"{node}/{old}".encode()).hexdigest()
+
     for name, value in (device.get("attributes") or {}).items():
-        if name.lower().endswith("uuid") and value.get("string"):
-            value["string"] = sha256(f"{node}/{value['string']}".encode()).hexdigest()
+        if not name.lower().endswith("uuid"):
+            continue
+        if value.get("string"):
+            value["string"] = new_uuid(value["string"])
+        if value.get("strings"):
+            value["strings"] = list(map(new_uuid, value["strings"]))
 
 
 def _rewrite_csi_node_for_node(node: str, manifest: Manifest) -> None:

@@ -59,6 +59,10 @@ CASES: dict[str, list[Manifest]] = {
         pool([device("d0", "t4"), device("d1", "l4")]),
         claim("x", request(count=2), constraints=[{"matchAttribute": f"{DRIVER}/model"}]),
     ],
+    f"d1 on n1, distinctAttribute is not met: {MODEL} is [l4, t4]": [
+        pool([device("d0", "t4"), device("d1", attributes={"model": {"strings": ["l4", "t4"]}})]),
+        claim("x", request(count=2), constraints=[{"distinctAttribute": f"{DRIVER}/model"}]),
+    ],
     f"pool {DRIVER}/n2 are incomplete": [
         pool(gpus(1), "n2", pool={"name": "n2", "generation": 1, "resourceSliceCount": 2}),
         claim("x"),

@@ -1,5 +1,6 @@
 """A redacted log has the same shares of cards, and no names."""
 
+import json
 from io import BytesIO
 
 import pytest
@@ -93,3 +94,17 @@ def test_redaction_preserves_the_share_of_a_pod_of_hami(redacted, limits, gpus):
     pod = thing("Pod", "secret", spec=spec_of(limits={GPU: "1"} | limits, schedulerName="hami-scheduler"))
     state = redacted(node, pod).state
     assert [GpuCounts(state).of_pod(each).own for each in state.pods.values()] == [gpus]
+
+
+def test_list_attributes_share_the_same_values_after_redaction(redacted):
+    attributes = {
+        "root": {"string": "secret-b"},
+        "roots": {"strings": ["secret-a", "secret-b"]},
+        "firmware": {"versions": ["1.2.3"]},
+    }
+    pool = devices.pool([devices.device("d", attributes=attributes)])
+    cluster = redacted({**pool, "metadata": {"name": "n1", "uid": "u"}})
+    (stored,) = cluster.state.other_objects["ResourceSlice"].values()
+    shown = json.loads(bytes(stored.body))["spec"]["devices"][0]["attributes"]
+    assert shown["roots"]["strings"][1] == shown["root"]["string"] != shown["roots"]["strings"][0]
+    assert shown["firmware"] == attributes["firmware"]

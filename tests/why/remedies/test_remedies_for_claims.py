@@ -24,6 +24,7 @@ HOLDER = pod("holder", resourceClaims=OWN_GPU)
 ONE_GPU = [node("n1"), pool(gpus(1))]
 TWO_GPUS = [{"name": "gpu", "resourceClaimTemplateName": "two"}]
 BY_UUID = [{"cel": {"expression": f'device.attributes["{DRIVER}"].uuid == "GPU-1"'}}]
+BY_UUID_IN_LIST = [{"cel": {"expression": f'device.attributes["{DRIVER}"].uuid.includes("GPU-1")'}}]
 DELETE_HOLDER = "delete Pod default/holder"
 
 _streams = count()
@@ -73,6 +74,11 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
     "a pool of all nodes does not grow": (
         [node("n1"), pool(gpus(1), nodeName=None, allNodes=True), HOLDER],
         claiming(),
+        [DELETE_HOLDER],
+    ),
+    "a new device has another list of uuids": (
+        [node("n1"), pool([device("d", attributes={"uuid": {"strings": ["GPU-1"]}})]), HOLDER],
+        [claim("that", request(selectors=BY_UUID_IN_LIST)), *claiming(1, claim_refs("that"))],
         [DELETE_HOLDER],
     ),
     "a new device has another uuid": (
