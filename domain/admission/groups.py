@@ -25,9 +25,10 @@ from ganger.domain.admission.api_types.scheduling import (
     WorkloadReference,
 )
 from ganger.domain.admission.api_types.structs import fields_of
-from ganger.domain.admission.priority import HIGHEST_USER_DEFINABLE
+from ganger.domain.admission.priority import HIGHEST_SYSTEM, HIGHEST_USER_DEFINABLE
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.state.objects import PREEMPT_LOWER
 
 PROTECTION_FINALIZER = "scheduling.k8s.io/podgroup-protection"
@@ -66,7 +67,7 @@ def add_protection_finalizer(group: PodGroup) -> None:
         group.meta.finalizers = [*finalizers, PROTECTION_FINALIZER]
 
 
-def group_faults(group: PodGroup) -> list[FieldError]:
+def group_faults(group: PodGroup, version: ClusterVersion) -> list[FieldError]:
     spec = group.ensured_spec
     errors = meta.meta_faults(POD_GROUP, group.meta)
     if spec.parent_composite_pod_group_name is not None and spec.workload_ref is None:
@@ -78,10 +79,10 @@ def group_faults(group: PodGroup) -> list[FieldError]:
     errors += scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
     errors += topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
     errors += resource_claim_faults("spec.resourceClaims", spec.resource_claims)
-    return errors + _disruption_and_priority_faults(spec)
+    return errors + _disruption_and_priority_faults(spec, version)
 
 
-def composite_faults(group: CompositePodGroup) -> list[FieldError]:
+def composite_faults(group: CompositePodGroup, version: ClusterVersion) -> list[FieldError]:
     spec = group.ensured_spec
     errors = meta.meta_faults(COMPOSITE_POD_GROUP, group.meta)
     errors += _parent_name_faults(spec.parent_composite_pod_group_name)
@@ -91,7 +92,7 @@ def composite_faults(group: CompositePodGroup) -> list[FieldError]:
         errors += _workload_ref_faults("spec.workloadRef", spec.workload_ref)
     errors += scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
     errors += topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
-    return errors + _disruption_and_priority_faults(spec)
+    return errors + _disruption_and_priority_faults(spec, version)
 
 
 def group_update_faults(
@@ -226,14 +227,15 @@ def is_mode_all(mode: DisruptionMode | None) -> bool:
 
 
 def priority_faults(
-    path: str, class_name: str | None, priority: int | None, policy: str | None
+    path: str, class_name: str | None, priority: int | None, policy: str | None, version: ClusterVersion
 ) -> list[FieldError]:
     errors: list[FieldError] = []
     if class_name:
         at = f"{path}.priorityClassName"
         errors += [faults.invalid(at, class_name, text) for text in names.subdomain_errors(class_name)]
-    if priority is not None and priority > HIGHEST_USER_DEFINABLE:
-        text = f"must be less than or equal to {HIGHEST_USER_DEFINABLE}"
+    highest = HIGHEST_SYSTEM if version.groups_may_have_system_priority else HIGHEST_USER_DEFINABLE
+    if priority is not None and priority > highest:
+        text = f"must be less than or equal to {highest}"
         errors.append(faults.invalid(f"{path}.priority", priority, text))
     if policy is not None and policy not in _PREEMPTION_POLICIES:
         errors.append(faults.not_supported(f"{path}.preemptionPolicy", policy, _PREEMPTION_POLICIES))
@@ -246,9 +248,14 @@ def required_dns_label_faults(path: str, name: str | None) -> list[FieldError]:
     return [faults.invalid(path, name, text) for text in names.dns_label_errors(name)]
 
 
-def _disruption_and_priority_faults(spec: PodGroupSpec | CompositePodGroupSpec) -> list[FieldError]:
+def _disruption_and_priority_faults(
+    spec: PodGroupSpec | CompositePodGroupSpec, version: ClusterVersion
+) -> list[FieldError]:
     found = disruption_mode_faults("spec.disruptionMode", spec.disruption_mode)
-    return found + priority_faults("spec", spec.priority_class_name, spec.priority, spec.preemption_policy)
+    found += priority_faults("spec", spec.priority_class_name, spec.priority, spec.preemption_policy, version)
+    if version.has_beta_trees:
+        found += basic_disruption_faults("spec", spec)
+    return found
 
 
 def _parent_name_faults(parent: str | None) -> list[FieldError]:

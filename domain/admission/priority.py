@@ -18,6 +18,8 @@ SYSTEM_CLASSES = {
 }
 """The PriorityClasses that every cluster has."""
 
+HIGHEST_SYSTEM = max(each.value for each in SYSTEM_CLASSES.values())
+
 SYSTEM_DESCRIPTIONS = {
     "system-cluster-critical": (
         "Used for system critical pods that must run in the cluster, "

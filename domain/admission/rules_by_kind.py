@@ -144,7 +144,7 @@ RULES: Mapping[str, KindRules[Any]] = {
     ),
     kinds.POD_GROUP.name: KindRules(
         model=PodGroup,
-        faults=groups.group_faults,
+        faults=partial(groups.group_faults, version=ClusterVersion()),
         update_faults=groups.group_update_faults,
         set_defaults=groups.set_defaults,
         admit=_set_priority_and_finalizer,
@@ -152,14 +152,16 @@ RULES: Mapping[str, KindRules[Any]] = {
     ),
     kinds.COMPOSITE_POD_GROUP.name: KindRules(
         model=CompositePodGroup,
-        faults=groups.composite_faults,
+        faults=partial(groups.composite_faults, version=ClusterVersion()),
         update_faults=groups.composite_update_faults,
         set_defaults=groups.set_defaults,
         admit=_resolve_composite_priority,
         keep=_preserve_group_priority,
     ),
     kinds.WORKLOAD.name: KindRules(
-        model=Workload, faults=workloads.workload_faults, update_faults=workloads.workload_update_faults
+        model=Workload,
+        faults=partial(workloads.workload_faults, version=ClusterVersion()),
+        update_faults=workloads.workload_update_faults,
     ),
     kinds.PRIORITY_CLASS.name: KindRules(
         model=PriorityClass,
@@ -233,38 +235,26 @@ RULES: Mapping[str, KindRules[Any]] = {
     ),
 }
 
-_RULES_WITH_BETA_TREES: Mapping[str, KindRules[Any]] = {
-    **RULES,
-    kinds.POD_GROUP.name: replace(
-        RULES[kinds.POD_GROUP.name],
-        faults=lambda group: [
-            *groups.group_faults(group),
-            *groups.basic_disruption_faults("spec", group.ensured_spec),
-        ],
-    ),
-    kinds.COMPOSITE_POD_GROUP.name: replace(
-        RULES[kinds.COMPOSITE_POD_GROUP.name],
-        faults=lambda group: [
-            *groups.composite_faults(group),
-            *groups.basic_disruption_faults("spec", group.ensured_spec),
-        ],
-        update_faults=groups.group_update_faults,
-    ),
-    kinds.WORKLOAD.name: replace(
-        RULES[kinds.WORKLOAD.name],
-        faults=lambda workload: [
-            *workloads.workload_faults(workload),
-            *workloads.basic_template_faults("spec", workload.ensured_spec),
-        ],
-        update_faults=partial(workloads.workload_update_faults, is_elastic=True),
-    ),
-}
-"""Only new objects are refused, so those from before an upgrade can still be updated.
-
-Source: the announcement of workload-aware scheduling in Kubernetes 1.38; KEP-5710, KEP-6012."""
-
 
 def rules_in_version(kind: kinds.Kind, version: ClusterVersion) -> KindRules[Any]:
-    """Return the rules of `kind` in a version of Kubernetes. Versions differ only in their validation."""
-    rules = _RULES_WITH_BETA_TREES if version.has_beta_trees else RULES
-    return rules[kind.name]
+    """Return the rules of `kind` in a version of Kubernetes. Versions differ only in their validation.
+
+    The stricter rules of 1.38 refuse only new objects, so those from before an upgrade can still be updated.
+    Source: the announcement of workload-aware scheduling in Kubernetes 1.38; KEP-5710, KEP-6012.
+    """
+    rules = RULES[kind.name]
+    if kind is kinds.POD_GROUP:
+        return replace(rules, faults=partial(groups.group_faults, version=version))
+    if kind is kinds.COMPOSITE_POD_GROUP:
+        return replace(
+            rules,
+            faults=partial(groups.composite_faults, version=version),
+            update_faults=groups.group_update_faults if version.has_beta_trees else rules.update_faults,
+        )
+    if kind is kinds.WORKLOAD:
+        return replace(
+            rules,
+            faults=partial(workloads.workload_faults, version=version),
+            update_faults=partial(workloads.workload_update_faults, is_elastic=version.has_beta_trees),
+        )
+    return rules

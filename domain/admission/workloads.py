@@ -31,6 +31,7 @@ from ganger.domain.admission.groups import (
 )
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import WORKLOAD
+from ganger.domain.kube.version_rules import ClusterVersion
 
 MAX_TEMPLATES = 8
 MAX_LEVELS = 5
@@ -42,16 +43,19 @@ Parent = WorkloadSpec | CompositePodGroupTemplate
 _LISTS = ("podGroupTemplates", "compositePodGroupTemplates")
 
 
-def workload_faults(workload: Workload) -> list[FieldError]:
+def workload_faults(workload: Workload, version: ClusterVersion) -> list[FieldError]:
     spec = workload.ensured_spec
     found = meta.meta_faults(WORKLOAD, workload.meta) + _cross_template_faults(spec)
     found += _exactly_one_list_faults(spec)
     if spec.controller_ref is not None:
         found += _controller_ref_faults("spec.controllerRef", spec.controller_ref)
-    return found + _template_lists_faults("spec", spec)
+    found += _template_lists_faults("spec", spec, version)
+    if version.has_beta_trees:
+        found += _basic_template_faults("spec", spec)
+    return found
 
 
-def basic_template_faults(path: str, parent: Parent) -> Iterator[FieldError]:
+def _basic_template_faults(path: str, parent: Parent) -> Iterator[FieldError]:
     """Yield an error for each basic template below `parent` that has the mode `all`, or a gang as parent."""
     policy = parent.scheduling_policy if isinstance(parent, CompositePodGroupTemplate) else None
     is_gang = policy is not None and policy.gang is not None
@@ -63,7 +67,7 @@ def basic_template_faults(path: str, parent: Parent) -> Iterator[FieldError]:
                 yield faults.invalid(f"{at}.schedulingPolicy", "basic", text)
             yield from basic_disruption_faults(at, child)
             if isinstance(child, CompositePodGroupTemplate):
-                yield from basic_template_faults(at, child)
+                yield from _basic_template_faults(at, child)
 
 
 def workload_update_faults(
@@ -204,7 +208,7 @@ def _controller_ref_faults(path: str, reference: TypedLocalObjectReference) -> l
     return errors
 
 
-def _template_lists_faults(path: str, parent: Parent) -> list[FieldError]:
+def _template_lists_faults(path: str, parent: Parent, version: ClusterVersion) -> list[FieldError]:
     """The errors in the template lists of `parent`, and in all templates below."""
     errors: list[FieldError] = []
     for field, templates in _child_templates_by_field(parent):
@@ -214,7 +218,7 @@ def _template_lists_faults(path: str, parent: Parent) -> list[FieldError]:
             continue
         errors += duplicate_name_faults(at, templates)
         for index, template in enumerate(templates):
-            errors += _template_faults(f"{at}[{index}]", template)
+            errors += _template_faults(f"{at}[{index}]", template, version)
     return errors
 
 
@@ -225,7 +229,7 @@ def _child_templates_by_field(parent: Parent) -> list[tuple[str, Sequence[Templa
     ]
 
 
-def _template_faults(path: str, template: Template) -> list[FieldError]:
+def _template_faults(path: str, template: Template, version: ClusterVersion) -> list[FieldError]:
     errors = required_dns_label_faults(f"{path}.name", template.name)
     errors += scheduling_policy_faults(f"{path}.schedulingPolicy", template.scheduling_policy)
     errors += topology_constraint_faults(f"{path}.schedulingConstraints", template.scheduling_constraints)
@@ -233,10 +237,10 @@ def _template_faults(path: str, template: Template) -> list[FieldError]:
         errors += resource_claim_faults(f"{path}.resourceClaims", template.resource_claims)
     errors += disruption_mode_faults(f"{path}.disruptionMode", template.disruption_mode)
     errors += priority_faults(
-        path, template.priority_class_name, template.priority, template.preemption_policy
+        path, template.priority_class_name, template.priority, template.preemption_policy, version
     )
     if isinstance(template, CompositePodGroupTemplate):
-        errors += _template_lists_faults(path, template)
+        errors += _template_lists_faults(path, template, version)
     return errors
 
 

@@ -61,6 +61,19 @@ class ClusterVersion(NamedTuple):
         return self.minor_of_applied_rules >= 38
 
     @property
+    def groups_may_have_system_priority(self) -> bool:
+        """Whether a group's priority may exceed that of any user's class. Source: the changelog of 1.38."""
+        return self.minor_of_applied_rules >= 38
+
+    @property
+    def prefers_nominated_domain(self) -> bool:
+        """Whether a group first tries the topology domain of its nominated nodes, also within a tree.
+
+        Source: kube-scheduler, nominatedPlacement; for trees, the announcement of 1.38.
+        """
+        return self.minor_of_applied_rules >= 38
+
+    @property
     def evidence_clause(self) -> str:
         """A text such as `the API server is 1.36`."""
         return _EVIDENCE[self.evidence].format(self.minor)

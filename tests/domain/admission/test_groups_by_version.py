@@ -46,3 +46,23 @@ def test_min_group_count_can_change_only_in_1_38_and_the_policy_cannot(build):
     for minor, refused in ((37, after), (38, build(**BASIC)), (38, build(**gang_of_groups(0)))):
         with pytest.raises(Invalid, match="schedulingPolicy"):
             Objects(before, minor=minor).apply(refused)
+
+
+@pytest.mark.parametrize("name", ["system-cluster-critical", "system-node-critical"])
+@pytest.mark.parametrize("build", [a_group, a_composite])
+def test_only_1_38_admits_a_group_with_a_system_priority(build, name):
+    manifest = build(priorityClassName=name)
+    assert Objects(minor=38).apply(manifest).change == "created"
+    for minor in (0, 37):
+        with pytest.raises(Invalid, match="must be less than or equal to 1000000000"):
+            Objects(manifest, minor=minor)
+
+
+def test_templates_of_1_38_may_have_the_priority_of_the_highest_system_class():
+    def workload_with(priority):
+        return workload_with_tree({**GANG, "priority": priority}, **gang_of_groups(1), priority=priority)
+
+    assert Objects(minor=38).apply(workload_with(2_000_001_000)).change == "created"
+    for minor, highest in ((37, 1_000_000_000), (38, 2_000_001_000)):
+        with pytest.raises(Invalid, match=f"must be less than or equal to {highest}"):
+            Objects(workload_with(highest + 1), minor=minor)
