@@ -17,7 +17,8 @@ class GroupToTry(NamedTuple):
 
     For a PodGroup, `members` are tried in order, and `bound` other members are on nodes already; `running`
     shows where, if a topology constraint applies. `most` limits how many members are placed. In a composite,
-    it limits the child groups, both running and newly started.
+    it limits the child groups, both running and newly started. With `prefers_nominated_domain`, a group with
+    a topology constraint first tries the domain of its nominated nodes.
 
     Under the policy `gpu`, `prefers` lists node labels from the widest level down: the group prefers one
     domain of the last label. If the group has `leader_subgroups`, they replace it: each is one leader
@@ -33,6 +34,7 @@ class GroupToTry(NamedTuple):
     prefers: tuple[str, ...] | None = None
     leader_subgroups: "tuple[GroupToTry, ...]" = ()
     needed: frozenset[str] = frozenset()
+    prefers_nominated_domain: bool = False
 
     def with_minimal_children(self) -> "GroupToTry":
         return self._replace(children=tuple(child.limited_to_minimum() for child in self.children))

@@ -447,7 +447,9 @@ class _DomainTrial(NamedTuple):
 def _schedule_in_best_domain(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     """Try a group in each domain that its constraint allows, and assume it in the best one.
 
-    Nominated nodes do not decide the domain: a better domain may have become free since the preemption.
+    Before Kubernetes 1.38, nominated nodes do not decide the domain, so a group takes a better domain that
+    has become free since its preemption. 1.38 takes the nominated domain if the group fits there, and places
+    at least one Pod.
     """
     key = branch.group.topology_key
     assert key is not None
@@ -457,11 +459,26 @@ def _schedule_in_best_domain(branch: GroupToTry, usage: NodeUsage) -> GroupOutco
         return _error_outcome(branch, undetermined.fault)
     if not numbers:
         return _untried_outcome(branch, GroupStatus.UNSCHEDULABLE, texts.NO_PLACEMENTS)
+    if len(numbers) > 1 and (nominated := _try_nominated_domain(branch, usage, key, numbers)) is not None:
+        return _assume_pods_of_domain_trial(nominated, usage)
     if len(numbers) > 1 and can_predict_by_counting(branch):
         return _choose_domain_by_counting(branch, usage, key, numbers)
     if len(numbers) > 1 and can_try_all_domains_at_once(branch, usage):
         return _choose_domain_trying_all_at_once(branch, usage, key, numbers)
     return _choose_domain_trying_each(branch, usage, key, numbers)
+
+
+def _try_nominated_domain(
+    branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
+) -> _DomainTrial | None:
+    """Return the trial in the domain with the most nominated members, if the group takes that domain."""
+    if not branch.prefers_nominated_domain:
+        return None
+    number = most_nominated_domain(usage.columns, key, (pod for pod, _ in branch.all_members()), numbers)
+    if number is None:
+        return None
+    trial = _try_domain(branch, usage, key, number)
+    return trial if trial.outcome.succeeded and trial.outcome.placed else None
 
 
 def _choose_domain_trying_each(
@@ -505,7 +522,8 @@ def _total_usage_of(placed: Sequence[PlacedPod], usage: NodeUsage) -> AmountArra
 
 def _domain_to_report(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]) -> int:
     """Return the topology domain to name in a failure message: the one with the most nominated members."""
-    return most_nominated_domain(usage.columns, key, (pod for pod, _ in branch.all_members()), numbers)
+    number = most_nominated_domain(usage.columns, key, (pod for pod, _ in branch.all_members()), numbers)
+    return numbers[0] if number is None else number
 
 
 def _failing_group(refused: GroupOutcome) -> GroupOutcome:

@@ -49,12 +49,18 @@ def candidate_domains(columns: NodeColumns, key: str, running: Iterable[RunningM
     return [number for number, name in enumerate(domains.names) if name in pinned]
 
 
-def most_nominated_domain(columns: NodeColumns, key: str, pods: Iterable[Pod], numbers: Sequence[int]) -> int:
-    """Return the candidate topology domain to which the most Pods are nominated; the first in a tie."""
+def most_nominated_domain(
+    columns: NodeColumns, key: str, pods: Iterable[Pod], numbers: Sequence[int]
+) -> int | None:
+    """Return the candidate topology domain to which the most Pods are nominated; the first in a tie.
+
+    Returns None if no Pod is nominated to any candidate.
+    """
     domains = columns.domains(key)
     votes = Counter(
         columns.facts[columns.row[pod.nominated]].labels.get(key)
         for pod in pods
         if pod.nominated is not None and pod.nominated in columns.row
     )
-    return max(numbers, key=lambda number: votes[domains.names[number]])
+    nominated = (number for number in numbers if domains.names[number] in votes)
+    return max(nominated, key=lambda number: votes[domains.names[number]], default=None)

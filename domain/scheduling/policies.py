@@ -61,7 +61,7 @@ class KubeSchedulerRules(Policy):
         return self.state.queue.next_due_time()
 
     def prepare_tree(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-        return build_group_to_try(self.state, tree, members, lambda _, leaf: leaf)
+        return build_group_to_try(self.state, tree, members, _with_rules_of_version)
 
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         return usage_with_nominated(self.state, entity.priority, own)
@@ -85,6 +85,10 @@ class KubeSchedulerRules(Policy):
 
     def is_evicted_as_incomplete_gang(self, victim: Pod, now: int) -> bool:
         return False
+
+
+def _with_rules_of_version(state: State, branch: GroupToTry) -> GroupToTry:
+    return branch._replace(prefers_nominated_domain=state.kubernetes_version.prefers_nominated_domain)
 
 
 def group_to_try_for(state: State, entity: Entity) -> GroupToTry:

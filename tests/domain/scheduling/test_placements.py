@@ -256,6 +256,50 @@ def test_best_scoring_rack_is_chosen_despite_nomination_in_another(
     assert chosen_domain(story, "g") == "r2"
 
 
+def scheduled_on(minor: int, *manifests: Manifest) -> MemoryLog:
+    """A real cluster of a version of Kubernetes, in which ganger is the scheduler."""
+    observed = ev.ClusterObserved(
+        source="api", minor=minor, minor_from="server", schedules=("default-scheduler",)
+    )
+    return MemoryLog().append(observed).add(*manifests)
+
+
+@pytest.mark.parametrize("members", [[1, 1, 1], [1, 1, 2]], ids=["one shape", "two shapes"])
+@pytest.mark.parametrize("constrained", ["group", "child", "composite"])
+@pytest.mark.parametrize(
+    ("minor", "nodes", "expected"),
+    [
+        pytest.param(37, ["n1"], "r2", id="1.37 takes the best score"),
+        pytest.param(38, [], "r2", id="no nomination"),
+        pytest.param(38, ["n1"], "r1", id="one nomination"),
+        pytest.param(38, ["n1", "n3", "n3"], "r3", id="the most nominations"),
+        pytest.param(38, ["n4"], "r2", id="the nominated rack is too small"),
+        pytest.param(38, ["n5"], "r2", id="the nominated node is in no rack"),
+    ],
+)
+def test_1_38_takes_the_nominated_rack_if_the_group_fits_there(
+    minor: int, nodes: list[str], expected: str, constrained: str, members: list[int]
+) -> None:
+    groups = {
+        "group": group_with_pods("g", 3, members, **rack()),
+        "child": [composite("t", 1), *group_with_pods("g", 3, members, parent="t", **rack())],
+        "composite": [composite("t", 1, **rack()), *group_with_pods("g", 3, members, parent="t")],
+    }
+    racks = in_racks(n1="r1 9", n2="r2 4", n3="r3 9", n4="r4 1", n5="9")
+    story = scheduled_on(minor, *racks, *groups[constrained])
+    for number, on in enumerate(nodes):
+        nominate(story, f"g-{number}", on)
+    assert chosen_domain(story, "t" if constrained == "composite" else "g") == expected
+
+
+def test_each_child_of_1_38_follows_its_own_nominations() -> None:
+    children = (each for name in "ab" for each in group_with_pods(name, 1, [1], parent="t", **rack()))
+    story = scheduled_on(38, *in_racks(n1="r1 9", n2="r2 2", n3="r3 9"), composite("t", 2), *children)
+    nominate(story, "a-0", "n3")
+    nominate(story, "b-0", "n1")
+    assert [chosen_domain(story, name) for name in "ab"] == ["r3", "r1"]
+
+
 def test_rack_of_nominated_node_is_reported_if_no_rack_fits() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 1", n2="r2 1", n3="r2 1"), *group_with_pods("g", 3, [1, 1, 1], **rack())
