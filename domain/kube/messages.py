@@ -3,6 +3,7 @@
 Source: kube-scheduler 1.37.2, plugin GangScheduling, the PodGroup cycle and its preemption.
 """
 
+import re
 from collections.abc import Mapping
 
 UNSCHEDULABLE = "pod group is unschedulable"
@@ -88,6 +89,11 @@ def no_placement_text(count: int, text: str) -> str:
     """
     shown = UNSCHEDULABLE if text.startswith(UNSCHEDULABLE) else text
     return group_unschedulable_text(f"0/{count} placements are available, first placement status: {shown}")
+
+
+def is_pointer_to_group(message: str) -> bool:
+    """Whether a member's message only refers to its PodGroup, which has the details since Kubernetes 1.38."""
+    return re.fullmatch(r'parent pod group "[^"]*" is unschedulable\.?', message) is not None
 
 
 def parent_refused_text(composite: str, text: str, *, parent: bool) -> str:

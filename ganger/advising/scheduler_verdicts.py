@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from heapq import merge
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from ganger.domain.kube.messages import is_pointer_to_group
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -58,7 +59,8 @@ def find_scheduler_refusal(cluster: Cluster, state: State, record: Pod | Group) 
     own = (record.subject, *((f"{POD_GROUP}/{record.group}",) if isinstance(record, Pod) else ()))
 
     def relevance_key(said: _LoggedVerdict) -> tuple[bool, bool, int]:
-        return said.is_vague, said.words.subject not in own, -said.position
+        lacks_details = said.is_vague or is_pointer_to_group(said.words.message)
+        return lacks_details, said.words.subject not in own, -said.position
 
     return SchedulerRefusal(
         position=max(said.position for said in refusals),

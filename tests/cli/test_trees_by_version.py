@@ -152,3 +152,44 @@ def test_the_rejections_of_1_38_have_reasons_without_names_and_numbers(ganger, r
     file = saved("dump.json", cluster_of(38, composite("root"), group, pod))
     (item,) = json.loads(ganger("rejections", "-f", file, "-o", "json").out)["items"]
     assert (item["outcome"], item["reasons"], item["fitted"]) == expected
+
+
+POINTER = 'parent pod group "g" is unschedulable'
+NO_ROOM = "0/1 nodes are available: 1 Too many pods."
+
+
+def why_with_messages(ganger, of_group, of_pods, *flags, target="podgroup/g"):
+    def refused(condition, message):
+        fields = {"type": condition, "status": "False", "reason": "Unschedulable", "message": message}
+        return {"status": {"conditions": [fields] if message else []}}
+
+    group = a_group("g", schedulingPolicy={"gang": {"minCount": len(of_pods)}})
+    pods = [
+        a_pod(f"g-{number}", schedulingGroup={"podGroupName": "g"}) | refused("PodScheduled", message)
+        for number, message in enumerate(of_pods)
+    ]
+    objects = cluster_of(38, group | refused("PodGroupInitiallyScheduled", of_group), *pods)
+    return " ".join(ganger("why", target, "-f", saved("dump.json", objects), *flags).out.split())
+
+
+@pytest.mark.parametrize("level", ["1", "2"])
+@pytest.mark.parametrize(
+    ("of_group", "of_pods"),
+    [(THRESHOLD, [POINTER] * 3), (THRESHOLD, [POINTER, POINTER, NO_ROOM]), ("", [POINTER, POINTER, NO_ROOM])],
+)
+def test_a_pointer_to_the_group_is_no_warning_beside_a_message_with_details(ganger, of_group, of_pods, level):
+    shown = why_with_messages(ganger, of_group, of_pods, "--level", level)
+    assert "parent pod group" not in shown.partition("Warnings")[2]
+    assert "and 2 more: Unschedulable" not in shown
+    assert of_group in shown
+    assert ("1 Too many pods" in shown) or NO_ROOM not in of_pods
+
+
+def test_a_pointer_to_the_group_is_quoted_if_the_scheduler_has_said_nothing_else(ganger):
+    assert POINTER in why_with_messages(ganger, "", [POINTER] * 3)
+
+
+def test_a_member_with_a_pointer_gets_the_message_of_its_group(ganger):
+    shown = why_with_messages(ganger, THRESHOLD, [POINTER] * 3, target="pod/g-0")
+    assert THRESHOLD in shown
+    assert POINTER not in shown

@@ -17,6 +17,7 @@ import msgspec
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
+from ganger.domain.kube.messages import is_pointer_to_group
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.failed_conditions import (
@@ -88,7 +89,8 @@ def _collect_warnings(case: Case, *, last_progress: int) -> list[ObjectWarning]:
     job_objects |= {("podgroup", group.name) for group in groups}
     job_objects |= {("pod", pod.name) for pod in case.job.pods}
     current = (each for each in warnings if not _is_stale_cache_error(each.said, job_objects))
-    return sorted(current, key=lambda each: (-each.said.last, not each.may_be_cause, each.about))
+    with_details = (each for each in current if not is_pointer_to_group(each.said.message))
+    return sorted(with_details, key=lambda each: (-each.said.last, not each.may_be_cause, each.about))
 
 
 def warnings_after_start(case: Case) -> list[ObjectWarning]:
