@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.7.0"
-RULES = 9
+RULES = 10
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -30,6 +30,9 @@ RULES = 9
    below `all`, or two Workloads.
 9: in a real cluster, room is left for the pending Pods of DaemonSets that another scheduler binds.
    Only Pods whose events have a `wait` are concerned.
+10: matchAttribute and distinctAttribute compare the values in a device's list, not whole lists.
+    On Kubernetes 1.38, a group first tries the topology domain of its nominated nodes, except under the
+    policy `gpu`.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
