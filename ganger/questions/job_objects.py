@@ -6,6 +6,7 @@ would make, with the job as the owner. Where that is less than the job asks for,
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cache
 from typing import Any, TypeAlias
 
@@ -48,6 +49,9 @@ class JobObjects:
         """Return the manifests to apply, and warn of gangs that will not start whole. Raises CannotDo."""
         documents: list[Document] = []
         bare_pods = []
+        for document in self._manifests.documents:
+            if is_of_known_job_kind(document.value) or is_named_by_jobs(document.value):
+                _validate_scheduling(document)
         for document, job in self._documents_with_jobs():
             if job is None:
                 documents.append(document)
@@ -79,10 +83,8 @@ class JobObjects:
 
     def _expand(self, document: Document) -> ExpandedJob:
         namespace = self._namespace_of(document.value)
-        try:
+        with _naming_location(document):
             job = expand_job(document.value, lambda: self._workloads_in(namespace), self._runtimes)
-        except Refused as refusal:
-            raise CannotDo(f"{document.location}: {refusal}") from refusal
         if not job.pods:
             print_note(f"{document.location}: this {document.value['kind']} is suspended or wants no Pods")
         return job
@@ -131,6 +133,30 @@ class JobObjects:
     def _namespace_of(self, manifest: Mapping[str, Any]) -> str:
         metadata = manifest.get("metadata")
         return str((isinstance(metadata, dict) and metadata.get("namespace")) or self._namespace)
+
+
+@contextmanager
+def _naming_location(document: Document) -> Iterator[None]:
+    try:
+        yield
+    except Refused as refusal:
+        raise CannotDo(f"{document.location}: {refusal}") from refusal
+
+
+def _validate_scheduling(document: Document) -> None:
+    """Check only what becomes a group. The rest of a job becomes Pods, and admission judges these."""
+    if not _has_field(document.value.get("spec"), "scheduling"):
+        return
+    from ganger.domain.workloads.validation.operators.registry import raise_if_scheduling_is_invalid  # slow
+
+    with _naming_location(document):
+        raise_if_scheduling_is_invalid(document.value)
+
+
+def _has_field(value: Any, name: str) -> bool:
+    if isinstance(value, dict):
+        return name in value or any(_has_field(each, name) for each in value.values())
+    return isinstance(value, list) and any(_has_field(each, name) for each in value)
 
 
 def _warn_of_scheduling(job: ExpandedJob, served_schedulers: Callable[[], Collection[str]]) -> None:

@@ -202,7 +202,8 @@ def _apply_read_only_kind(
     if job is not None:
         append_with_garbage(cluster, job.events_of_update(cluster.state))
     if existing is not None:
-        warnings = [*warnings, *check_update_of_running_job(manifest, existing.manifest, updated.manifest)]
+        old, new = existing.manifest, updated.manifest
+        warnings = [*warnings, *check_update_of_running_job(manifest, old, new, is_accepted=is_accepted)]
     change: Change = "created" if existing is None else "configured"
     ignored = unknown_field_warnings(manifest, readers_in(state))
     return RequestOutcome(declared.kind, key, change, manifest, (*warnings, *ignored))

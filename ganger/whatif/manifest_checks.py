@@ -47,8 +47,8 @@ def validate_submitted_manifest(
     if not (is_accepted and is_built_in_kind(manifest)):
         found = list(manifest_faults(manifest, readers, is_accepted=is_accepted))
         raise_if_invalid(manifest, found or _time_zone_faults(manifest), hint)
-    raise_if_invalid(manifest, _pod_count_faults(manifest, readers), hint)
     raise_if_operator_refuses(manifest, is_accepted=is_accepted, is_running=is_running)
+    raise_if_invalid(manifest, _pod_count_faults(manifest, readers), hint)
 
 
 def _time_zone_faults(manifest: Mapping[str, Any]) -> Faults:

@@ -5,6 +5,8 @@ import re
 import pytest
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
+from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.validation.operators.registry import (
     check_update_of_running_job,
     operator_doubts,
@@ -188,7 +190,7 @@ def test_scheduling_of_the_job_set_in_a_runtime_has_the_rules_of_job_set():
 )
 def test_a_tree_is_doubted_and_not_refused(kind, changes):
     validate_submitted_manifest(job_of(kind, changes))
-    (doubt,) = operator_doubts(job_of(kind, changes))
+    (doubt,) = READER_OF[qualified_kind(job_of(kind, changes))].parse_job(job_of(kind, changes)).unchecked
     assert "several levels" in doubt
 
 

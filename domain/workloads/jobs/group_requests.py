@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.reader import (
     GROUP_TEMPLATE,
     JOINING_ANNOTATIONS,
@@ -50,12 +50,12 @@ _PRIORITY_FIELDS: Final = ("priorityClassName", "priority", "preemptionPolicy")
 
 def has_own_rules(block: ManifestSection) -> bool:
     """Whether a block sets any of its own fields, apart from the blocks that it contains."""
-    return any(block.fields.get(name) is not None for name in BLOCK_OF_PODS)
+    return any(block.fields.get(name) is not None for name in BLOCK_OF_JOBS)
 
 
-def as_unread_tree(facts: JobFacts, scheduling: ManifestSection) -> JobFacts:
-    """Mark a job whose blocks ask for a tree of groups."""
-    clause = f"{format_path(scheduling.path)} has rules on several levels, and such a tree was not checked"
+def as_unread_tree(facts: JobFacts) -> JobFacts:
+    """Mark a job whose blocks ask for a tree of groups. Such trees are proposed, but not released."""
+    clause = "its spec.scheduling has groups on several levels, which its operator may refuse"
     return facts._replace(unchecked=(*facts.unchecked, clause), may_be_unread_gang=True)
 
 

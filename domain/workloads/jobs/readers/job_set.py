@@ -192,17 +192,19 @@ class JobSetReader(JobReader):
 def with_groups_of_set(facts: JobFacts, scheduling: ManifestSection) -> JobFacts:
     """Add the groups that `spec.scheduling` of a JobSet, or of a runtime of Trainer, asks for.
 
-    Each is a gang by default. Rules on two levels ask for a tree of groups, which no release makes yet.
+    The top level makes one group of all Pods, or else each entry makes its own. Each is a gang by default.
     """
-    entries = scheduling.items_of("replicatedJobs")
-    nested = (each for each in entries if each.fields.get("job") is not None)
-    if any(map(has_own_rules, nested)) or (entries and has_own_rules(scheduling)):
-        return as_unread_tree(facts, scheduling)
-    if entries:
+    if is_tree(scheduling):
+        return as_unread_tree(facts)
+    if entries := scheduling.items_of("replicatedJobs"):
         groups = tuple(request for entry in entries for request in _requests_of_entry(entry, facts.roles))
     else:
         groups = (read_group_request(scheduling, "all", facts.roles, is_gang_by_default=True),)
     return facts._replace(groups=groups, minimum=minimum_with_groups(groups, facts.roles))
+
+
+def is_tree(scheduling: ManifestSection) -> bool:
+    return has_own_rules(scheduling) and bool(scheduling.items_of("replicatedJobs"))
 
 
 def _requests_of_entry(entry: ManifestSection, roles: Sequence[PodRole]) -> Iterator[GroupRequest]:

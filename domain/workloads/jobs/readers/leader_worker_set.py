@@ -1,5 +1,6 @@
 """LeaderWorkerSet. Source: leaderworkerset.x-k8s.io/v1, and for `spec.scheduling` its phase_one.go."""
 
+import enum
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -120,7 +121,8 @@ class LeaderWorkerSetReader(JobReader):
             unchecked=by_subgroups if EXCLUSIVE_SUBGROUPS in notes.fields else (),
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
-        return facts if spec.fields.get("scheduling") is None else _with_groups(facts, spec)
+        level = scheduling_level_of(ManifestSection(manifest))
+        return facts if level is None else _with_groups(facts, spec, level)
 
     def stray_pods(self, name: str, pods: Sequence[Pod]) -> Sequence[Pod]:
         """Return the workers with the index 0, which count as leaders, and the workers that they got in turn.
@@ -157,19 +159,35 @@ class LeaderWorkerSetReader(JobReader):
         ]
 
 
-def _with_groups(facts: JobFacts, spec: ManifestSection) -> JobFacts:
-    """Add the groups of the one level that `spec.scheduling` sets: the whole set, a replica, or a role.
+class SchedulingLevel(enum.Enum):
+    """The level of `spec.scheduling` that makes the groups. A TREE sets several levels."""
 
-    The default is a gang for each replica. The other levels are gangs only if they say so.
-    """
-    whole, replica = spec.at("scheduling"), spec.at("scheduling", "replica")
-    is_by_role = any(replica.fields.get(role.name) is not None for role in facts.roles)
-    is_by_replica = has_own_rules(replica) or (whole.fields.get("replica") is not None and not is_by_role)
-    if has_own_rules(whole) + is_by_replica + is_by_role > 1:
-        return as_unread_tree(facts, whole)
+    WHOLE = enum.auto()
+    REPLICA = enum.auto()
+    ROLES = enum.auto()
+    TREE = enum.auto()
+
+
+def scheduling_level_of(job: ManifestSection) -> SchedulingLevel | None:
+    """Return None without `spec.scheduling`. An empty one means REPLICA."""
+    if job.at("spec").fields.get("scheduling") is None:
+        return None
+    whole, replica = job.at("spec", "scheduling"), job.at("spec", "scheduling", "replica")
     if has_own_rules(whole):
+        return SchedulingLevel.WHOLE if whole.fields.get("replica") is None else SchedulingLevel.TREE
+    if any(replica.fields.get(role) is not None for role in ("leader", "worker")):
+        return SchedulingLevel.TREE if has_own_rules(replica) else SchedulingLevel.ROLES
+    return SchedulingLevel.REPLICA
+
+
+def _with_groups(facts: JobFacts, spec: ManifestSection, level: SchedulingLevel) -> JobFacts:
+    """Add the groups of `spec.scheduling`. Only those of a replica are gangs by default."""
+    whole, replica = spec.at("scheduling"), spec.at("scheduling", "replica")
+    if level is SchedulingLevel.TREE:
+        return as_unread_tree(facts)
+    if level is SchedulingLevel.WHOLE:
         return facts._replace(groups=(read_group_request(whole, "lws", facts.roles),))
-    if is_by_role:
+    if level is SchedulingLevel.ROLES:
         requests = [read_group_request(replica.at(role.name), role.name, [role]) for role in facts.roles]
     else:
         requests = [read_group_request(replica, "replica", facts.roles, is_gang_by_default=True)]

@@ -13,7 +13,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
-from ganger.domain.workloads.jobs.reader import JobChild, JobFacts, JobReader, PodRole
+from ganger.domain.workloads.jobs.reader import GroupRequest, JobChild, JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.readers.job_set import (
     JOB_SET_NAME,
     PLACEMENT,
@@ -105,6 +105,7 @@ class TrainJobReader(JobReader):
     name_label = JOB_SET_NAME
     child_names = (("JobSet", "(.+)"),)
     managers = ("trainer.kubeflow.org/trainjob-controller",)
+    keeps_its_size = True
     is_managed_by_kueue = True
     returns_quota_early = True
 
@@ -157,7 +158,7 @@ class TrainJobReader(JobReader):
             unchecked=(*inner.unchecked, *([WAITS_FOR_ITSELF] if is_gang and inner.order else ())),
             minimum=inner.minimum,
             other_gang="spec.podGroupPolicy of its runtime" if is_gang else "",
-            groups=tuple(each._replace(path=(), minimum_at=()) for each in inner.groups),
+            groups=tuple(_as_request_of_train_job(each, spec.at("trainer")) for each in inner.groups),
             may_be_unread_gang=inner.may_be_unread_gang,
         )
 
@@ -197,6 +198,12 @@ def _facts_of_job_set(train_job: Mapping[str, Any]) -> JobFacts:
     replicated = ManifestSection(job_set).at("spec").items_of("replicatedJobs")
     groups = (each._replace(later=roles_created_later(each, replicated)) for each in facts.groups)
     return facts._replace(groups=tuple(groups))
+
+
+def _as_request_of_train_job(request: GroupRequest, trainer: ManifestSection) -> GroupRequest:
+    """The request is in the runtime. The TrainJob can only make the gang of its nodes smaller."""
+    follows_nodes = _NODE in request.roles and trainer.number("numNodes", None) is not None
+    return request._replace(path=(), minimum_at=(*trainer.path, "numNodes") if follows_nodes else ())
 
 
 def _roles_without_paths(roles: Sequence[PodRole]) -> tuple[PodRole, ...]:

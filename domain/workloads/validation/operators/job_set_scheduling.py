@@ -1,20 +1,19 @@
 """Validates a JobSet's `spec.scheduling`. Source: JobSet 0.13, jobset_types.go and jobset_webhook.go."""
 
-from collections.abc import Iterator
 from typing import Any, Final
 
 from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
+from ganger.domain.workloads.jobs.readers.job_set import is_tree
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.validation.operators.field_checks import refuse_value
 from ganger.domain.workloads.validation.operators.replicated_job_scheduling import (
     grouping_faults,
-    is_tree,
     job_levels,
     startup_order_faults,
 )
-from ganger.domain.workloads.validation.operators.scheduling_levels import describe_tree
 
 OPERATOR: Final = "JobSet 0.13"
 
@@ -28,21 +27,11 @@ def webhook_faults(job: ManifestSection) -> Faults:
     yield from startup_order_faults(scheduling, spec)
     for level, replicated in job_levels(scheduling, spec):
         gang = level.at("schedulingPolicy", "gang")
-        pods = _pods_at_once(replicated.at("template", "spec"))
+        pods = parallel_pod_count(replicated.at("template", "spec"))
         if gang.fields.get("minCount", 0) > pods:
             yield refuse_value(
                 gang, "minCount", f"must be at most {pods}, the Pods that one Job runs at once"
             )
-
-
-def _pods_at_once(job_spec: ManifestSection) -> int:
-    parallelism = job_spec.number("parallelism", 1)
-    return min(parallelism, job_spec.number("completions", parallelism))
-
-
-def doubts(job: ManifestSection) -> Iterator[str]:
-    if is_tree(job.at("spec", "scheduling")):
-        yield describe_tree(OPERATOR)
 
 
 def update_faults(before: ManifestSection, after: ManifestSection) -> Faults:

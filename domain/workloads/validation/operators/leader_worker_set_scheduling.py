@@ -4,15 +4,17 @@ One level makes the groups: the whole set, each replica, or the leader and the w
 Only a replica is a gang by default. Source: LeaderWorkerSet 1.0, phase_one.go and leaderworkerset_webhook.go.
 """
 
-from collections.abc import Iterator
-from enum import Enum, auto
 from typing import Any, Final
 
 from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.workloads.jobs.job_pod_group import GROUP_TEMPLATE
 from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.readers.leader_worker_set import EXCLUSIVE_GROUPS
+from ganger.domain.workloads.jobs.reader import GROUP_TEMPLATE
+from ganger.domain.workloads.jobs.readers.leader_worker_set import (
+    EXCLUSIVE_GROUPS,
+    SchedulingLevel,
+    scheduling_level_of,
+)
 from ganger.domain.workloads.validation.operators.field_checks import (
     Schema,
     path_of,
@@ -23,11 +25,9 @@ from ganger.domain.workloads.validation.operators.scheduling_levels import (
     LEVEL,
     POD_TEMPLATE,
     composite_faults,
-    describe_tree,
     is_gang,
     leaf_faults,
     own_group_faults,
-    sets_composite_block,
     shared_priority_faults,
     unused_claim_faults,
 )
@@ -41,31 +41,11 @@ _ROLES: Final = ("leader", "worker")
 _DELETE_FIRST: Final = "delete the LeaderWorkerSet first, or use another name"
 
 
-class _Mode(Enum):
-    WHOLE = auto()
-    REPLICA = auto()
-    ROLES = auto()
-    TREE = auto()
-
-
-def _mode_of(job: ManifestSection) -> _Mode | None:
-    """Return the level that makes the groups; None without `spec.scheduling`."""
-    if job.at("spec").fields.get("scheduling") is None:
-        return None
+def _active_levels(job: ManifestSection, mode: SchedulingLevel) -> list[ManifestSection]:
     scheduling = job.at("spec", "scheduling")
-    replica = scheduling.at("replica")
-    if sets_composite_block(scheduling):
-        return _Mode.TREE if "replica" in scheduling.fields else _Mode.WHOLE
-    if any(role in replica.fields for role in _ROLES):
-        return _Mode.TREE if sets_composite_block(replica) else _Mode.ROLES
-    return _Mode.REPLICA
-
-
-def _active_levels(job: ManifestSection, mode: _Mode) -> list[ManifestSection]:
-    scheduling = job.at("spec", "scheduling")
-    if mode is _Mode.ROLES:
+    if mode is SchedulingLevel.ROLES:
         return [scheduling.at("replica", role) for role in _ROLES]
-    return [scheduling.at("replica") if mode is _Mode.REPLICA else scheduling]
+    return [scheduling.at("replica") if mode is SchedulingLevel.REPLICA else scheduling]
 
 
 def _pod_spec_of(job: ManifestSection, role: str) -> ManifestSection:
@@ -74,18 +54,13 @@ def _pod_spec_of(job: ManifestSection, role: str) -> ManifestSection:
     return group.at(f"{role}Template" if has_own_template else "workerTemplate", "spec")
 
 
-def doubts(job: ManifestSection) -> Iterator[str]:
-    if _mode_of(job) is _Mode.TREE:
-        yield describe_tree(OPERATOR)
-
-
 def webhook_faults(job: ManifestSection) -> Faults:
-    mode = _mode_of(job)
-    if mode is None or mode is _Mode.TREE:
+    mode = scheduling_level_of(job)
+    if mode is None or mode is SchedulingLevel.TREE:
         return
     yield from composite_faults(job.at("spec", "scheduling"), is_gang_by_default=False)
     yield from composite_faults(job.at("spec", "scheduling", "replica"), is_gang_by_default=True)
-    if mode is _Mode.ROLES:
+    if mode is SchedulingLevel.ROLES:
         yield from _role_faults(job)
     yield from _conflict_faults(job, mode)
     yield from _template_faults(job.at("spec", "leaderWorkerTemplate"))
@@ -106,13 +81,13 @@ def _role_faults(job: ManifestSection) -> Faults:
             yield refuse_value(gang, "minCount", f"must be {pods}, the number of Pods in this role")
 
 
-def _conflict_faults(job: ManifestSection, mode: _Mode) -> Faults:
+def _conflict_faults(job: ManifestSection, mode: SchedulingLevel) -> Faults:
     """Yield an error for each feature that creates the workers only after their leader has a node."""
     spec = job.at("spec")
     levels = _active_levels(job, mode)
-    has_gang = any(is_gang(level, by_default=mode is _Mode.REPLICA) for level in levels)
+    has_gang = any(is_gang(level, by_default=mode is SchedulingLevel.REPLICA) for level in levels)
     has_topology = any(_topology_of(level) for level in levels)
-    leader_needs_workers = has_gang and mode is not _Mode.ROLES
+    leader_needs_workers = has_gang and mode is not SchedulingLevel.ROLES
     if leader_needs_workers and spec.text("startupPolicy") == "LeaderReady":
         rule = "cannot be used when spec.scheduling makes one gang of a leader and its workers"
         yield refuse_value(spec, "startupPolicy", rule)
@@ -134,7 +109,7 @@ def _template_faults(group: ManifestSection) -> Faults:
         yield from own_group_faults(pod_spec)
 
 
-def _delegation_faults(metadata: ManifestSection, mode: _Mode) -> Faults:
+def _delegation_faults(metadata: ManifestSection, mode: SchedulingLevel) -> Faults:
     """Yield the errors of a set that takes its groups from the Workload of its owner."""
     annotations = metadata.at("annotations")
     if GROUP_TEMPLATE not in annotations.fields:
@@ -142,13 +117,13 @@ def _delegation_faults(metadata: ManifestSection, mode: _Mode) -> Faults:
     yield from require_fields(annotations, GROUP_TEMPLATE)
     if not any(owner.fields.get("controller") for owner in metadata.items_of("ownerReferences")):
         yield refuse_value(annotations, GROUP_TEMPLATE, "needs a controller in metadata.ownerReferences")
-    if mode is _Mode.ROLES:
+    if mode is SchedulingLevel.ROLES:
         yield refuse_value(annotations, GROUP_TEMPLATE, "cannot be used to schedule the roles apart")
 
 
 def update_faults(before: ManifestSection, after: ManifestSection) -> Faults:
-    mode, new_mode = _mode_of(before), _mode_of(after)
-    if _Mode.TREE in (mode, new_mode):
+    mode, new_mode = scheduling_level_of(before), scheduling_level_of(after)
+    if SchedulingLevel.TREE in (mode, new_mode):
         return
     if new_mode is not mode:
         rule = f"cannot be added, removed or moved to another level: {_DELETE_FIRST}"
@@ -160,12 +135,12 @@ def update_faults(before: ManifestSection, after: ManifestSection) -> Faults:
                 yield faults.forbidden(path, f"is immutable in a set with spec.scheduling: {_DELETE_FIRST}")
 
 
-def _immutable_terms(job: ManifestSection, mode: _Mode) -> dict[str, Any]:
+def _immutable_terms(job: ManifestSection, mode: SchedulingLevel) -> dict[str, Any]:
     """Return what each immutable field means, by its path. A default means the same as no value."""
     workers = _pod_spec_of(job, "worker")
     terms: dict[str, Any] = {path_of(workers, "priorityClassName"): workers.text("priorityClassName")}
     for level in _active_levels(job, mode):
-        terms[path_of(level, "schedulingPolicy")] = is_gang(level, by_default=mode is _Mode.REPLICA)
+        terms[path_of(level, "schedulingPolicy")] = is_gang(level, by_default=mode is SchedulingLevel.REPLICA)
         terms[path_of(level, "schedulingConstraints")] = _topology_of(level)
         terms[path_of(level, "disruptionMode")] = "all" in level.at("disruptionMode").fields
         terms[path_of(level, "resourceClaims")] = level.items_of("resourceClaims")

@@ -26,7 +26,6 @@ from ganger.domain.workloads.validation.operators.scheduling_levels import (
     forbid_present,
     leaf_faults,
     own_group_faults,
-    sets_composite_block,
     shared_priority_faults,
 )
 
@@ -48,10 +47,6 @@ JOB_SET_SPEC: Final[Schema] = {
     "startupPolicy": {"startupPolicyOrder": str},
     "suspend": bool,
 }
-
-
-def is_tree(scheduling: ManifestSection) -> bool:
-    return sets_composite_block(scheduling) and bool(scheduling.items_of("replicatedJobs"))
 
 
 def pod_spec_of(replicated: ManifestSection) -> ManifestSection:

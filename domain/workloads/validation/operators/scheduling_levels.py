@@ -32,17 +32,9 @@ LEVEL: Final[dict[str, Schema]] = {
 POD_TEMPLATE: Final[Schema] = {"spec": {"priorityClassName": str, "resourceClaims": _CLAIMS}}
 
 
-def sets_composite_block(level: ManifestSection) -> bool:
-    return any(name in level.fields for name in COMPOSITE_BLOCKS)
-
-
 def is_gang(level: ManifestSection, *, by_default: bool) -> bool:
     policy = level.at("schedulingPolicy").fields
     return "gang" in policy if policy else by_default
-
-
-def describe_tree(operator: str) -> str:
-    return f"its spec.scheduling has groups at several levels, which {operator} refuses"
 
 
 def forbid_present(section: ManifestSection, *fields: str, rule: str) -> Faults:

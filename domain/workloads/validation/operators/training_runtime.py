@@ -8,12 +8,12 @@ from typing import Final
 from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.readers.job_set import is_tree
 from ganger.domain.workloads.validation.operators.field_checks import Schema, path_of
 from ganger.domain.workloads.validation.operators.replicated_job_scheduling import (
     JOB_SET_SPEC,
     SCHEDULING,
     grouping_faults,
-    is_tree,
     job_levels,
     pod_spec_of,
     startup_order_faults,
