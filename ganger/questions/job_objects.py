@@ -168,7 +168,10 @@ def _warn_of_scheduling(job: ExpandedJob, served_schedulers: Callable[[], Collec
             text += ". With another schedulerName, they would be scheduled one by one, not as a gang"
         warn(text)
     if ignored_gang and not unserved:
-        warn(f"the Pods of {job.title} will be scheduled one by one: ganger does not simulate {ignored_gang}")
+        warn(
+            f"the Pods of {job.title} will be scheduled one by one, because a simulated cluster ignores "
+            f"{ignored_gang}. To start them together, name a PodGroup in their spec.schedulingGroup"
+        )
 
 
 def _count_pods_without_scheduler(

@@ -82,6 +82,8 @@ def unchecked_job_clauses(
             yield f"its Pods need the OS {system}, which a scheduler ignores, and do not select {_OS_LABEL}"
     if top.facts is not None and top.problem:
         yield top.problem
+    if top.facts is not None and top.facts.joins and all(each.foreign for each in case.job.groups):
+        yield f"it joins Workload {top.facts.joins.workload}, which was not read"
     if top.facts is not None and top.facts.manager:
         yield f"{top.facts.manager} manages it, so its usual controller creates no Pods"
     yield from (*top.facts.unchecked, *top.facts.excess_minimum_clauses) if top.facts else ()
@@ -98,8 +100,9 @@ def describe_unread_gang(case: Case) -> str:
     facts = job.parts[0].facts if job.parts else None
     if facts is None or not facts.may_be_unread_gang or not job.pending:
         return ""
-    if any(adapter_for_scheduler(pod.spec.scheduler) for pod in job.pending):
-        return ""
+    schedulers = {pod.spec.scheduler for pod in job.pending}
+    if any(system and system.has_queues for system in map(adapter_for_scheduler, schedulers)):
+        return ""  # the gang is one of Volcano or KAI, and was simulated
     if job.bound:
         return f"there is room for only {len(job.bound)} of its Pods, and ganger does not read its minimum"
     priority = max(pod.spec.priority for pod in job.pending)

@@ -227,7 +227,7 @@ OF_OWN_KIND = "rl30.yaml --from cluster.yaml --kinds"
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [
-        ("jobset-scheduling.yaml --from cluster.yaml", 2, "the field spec.scheduling was not checked"),
+        ("jobset-scheduling.yaml --from cluster.yaml", 1, "2 nodes with 8 nvidia.com/gpu in one rack"),
         ("jobset-delegated.yaml --from cluster.yaml", 2, "[scheduling.k8s.io/group-template-name]"),
         ("torch-host-network.yaml --from cluster.yaml", 2, "the ports that its operator adds"),
         ("mpi-job-role.yaml --from cluster.yaml", 2, "selects the label training.kubeflow.org/job-role"),

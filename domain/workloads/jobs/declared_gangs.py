@@ -31,8 +31,6 @@ def describe_ignored_gang(facts: JobFacts, pods: Sequence[Mapping[str, Any]]) ->
         return ""
     if paths := unchecked_gang_requests(facts.unchecked):
         return paths[0]
-    if facts.may_be_unread_gang:
-        return "a gang that is declared on several levels, or in a wrapped job"
     if facts.other_gang:
         return facts.other_gang
     systems = (adapter.system for pod in loose for adapter in ADAPTERS if _asks_scheduler_of(adapter, pod))

@@ -218,7 +218,7 @@ class JobFacts(NamedTuple):
     - `groups`: the PodGroups of Kubernetes that it asks for.
     - `joins`: another's Workload that it asks to join. After `facts_in_cluster`, it is set only if the
       job cannot join that Workload.
-    - `other_gang`: the field by which it asks its operator for the gang of another scheduler.
+    - `other_gang`: what asks for a gang that is not among `groups`, such as a field for Volcano.
     """
 
     roles: tuple[PodRole, ...]

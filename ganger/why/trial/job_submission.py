@@ -8,6 +8,7 @@ from copy import deepcopy
 from typing import Any, NamedTuple
 
 from msgspec import Raw, json
+from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import is_declared_by_labels
 from ganger.domain.devices.resource_claims import ClaimEntry, parse_claim_entries
@@ -17,7 +18,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectObserved, Payload, PodAdded, PodDeleted, PodUpdated
+from ganger.domain.log.events import ObjectObserved, Payload, PodAdded, PodDeleted, PodGroupAdded, PodUpdated
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.template_defaults import template_as_created
@@ -75,7 +76,7 @@ class JobController:
         self._is_job = self._top is not None and self._top.ref == job.ref
         facts = self._top.facts if self._top else None
         self._requests = facts.groups if facts else ()
-        self._may_preempt = not (facts and facts.may_be_unread_gang)
+        self._may_be_unread_gang = facts is not None and facts.may_be_unread_gang
         keys = (key for root in job.groups for key in trial.state.leaf_group_keys(root.kind, root.key))
         self._leaves = [trial.state.groups[key] for key in keys if key in trial.state.groups]
         if len(self._leaves) > 1 and any(is_declared_by_labels(self._trial, leaf) for leaf in self._leaves):
@@ -112,9 +113,6 @@ class JobController:
         sets, reason = self._pod_sets_of(roles)
         if reason:
             return CreatedObjects([[]], reason)
-        if not self._may_preempt and not any(_is_for_gang_scheduler(pods) for _, pods in sets):
-            # A gang that does not fit evicts no Pod, and it is not known which of these Pods are a gang.
-            sets = [(role, _without_preemption(pods)) for role, pods in sets]
         chooses_group = self._requests or any(_pod_set_refers_to_gang(pods) for _, pods in sets)
         has_group = len(self._leaves) == 1 and not chooses_group
         events = list(self._ungate_pod_events(None)) if self._placings else []
@@ -123,6 +121,9 @@ class JobController:
             created = self._in_existing_group(events, self._leaves[0])
         else:
             created = self._with_new_groups(events, needed, written)
+        if self._may_be_unread_gang and not created.has_gang_queue:
+            # A gang that does not fit evicts no Pod, and it is not known which of these Pods are a gang.
+            created = created._replace(steps=[list(map(_without_preemption, each)) for each in created.steps])
         if any(map(self._entries_of_group, roles)):
             created = created._replace(steps=[self._with_group_claims(each) for each in created.steps])
         return created._replace(doubt=next(iter(self._left_out), created.doubt))
@@ -359,14 +360,12 @@ def _pod_set_refers_to_gang(pods: Manifest) -> bool:
     return bool(pods["spec"].get("schedulingGroup")) or any(each.gang_name_of(pod) for each in ADAPTERS)
 
 
-def _is_for_gang_scheduler(pods: Manifest) -> bool:
-    from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
-
-    return adapter_for_scheduler(pods["spec"].get("schedulerName", "")) is not None
-
-
-def _without_preemption(pods: Manifest) -> Manifest:
-    return {**pods, "spec": {**pods["spec"], "preemptionPolicy": "Never"}}
+def _without_preemption(event: Payload) -> Payload:
+    if not isinstance(event, PodAdded | PodGroupAdded):
+        return event
+    manifest = json.decode(event.object)
+    manifest["spec"]["preemptionPolicy"] = "Never"
+    return replace(event, object=Raw(canonical_json(manifest)))
 
 
 def _is_queue_gate(state: State, gate: str) -> bool:

@@ -108,7 +108,7 @@ class AppWrapperReader(GeneralReader):
                 unchecked += (f"the job in its {place} is suspended",)
             if facts.groups or facts.joins or facts.may_be_unread_gang or has_unread_gang(job):
                 unchecked += (f"the gang of the job in its {place} was not checked",)
-                facts = facts._replace(may_be_unread_gang=True)
+                facts = facts._replace(may_be_unread_gang=True, other_gang=f"the gang of the job in {place}")
             owner = OwnerKind(reader.declared.kind.api_version, reader.declared.kind.name)
             roles = tuple(role._replace(owner=role.owner or owner) for role in facts.roles)
             facts = facts._replace(roles=roles, makes={**facts.makes, kind: 1}, unchecked=unchecked)

@@ -157,7 +157,7 @@ class TrainJobReader(JobReader):
             makes={**inner.makes, _JOB_SET.declared.name: 1},
             unchecked=(*inner.unchecked, *([WAITS_FOR_ITSELF] if is_gang and inner.order else ())),
             minimum=inner.minimum,
-            other_gang="spec.podGroupPolicy of its runtime" if is_gang else "",
+            other_gang="spec.podGroupPolicy of its runtime" if is_gang else inner.other_gang,
             groups=tuple(_as_request_of_train_job(each, spec.at("trainer")) for each in inner.groups),
             may_be_unread_gang=inner.may_be_unread_gang,
         )
