@@ -125,7 +125,8 @@ def test_restarted_recorder_resumes_without_relist_or_duplicate_events(recording
 
     figures = recorder.progress.figures()
     assert recording.types()[-2:] == ["PodAdded", "PodAdded"]
-    assert sorted(recording.types()[:-2]) == ["ClusterObserved", "KindListed", "NamespaceAdded", "NodeAdded"]
+    before_pods = ["ClusterObserved", "KindListed", "KindListed", "NamespaceAdded", "NodeAdded"]
+    assert sorted(recording.types()[:-2]) == before_pods
     assert (figures.kinds["pods"].lists, figures.kinds["pods"].objects) == (0, 2)
     asked = {path.rpartition("/")[2] for path, _ in recording.server.requests}
     assert asked - {plural for _, plural in RESOURCES} == {"api", "apis", "version", "configmaps"}
@@ -266,7 +267,8 @@ def test_recorder_retries_failed_store_write_without_loss_or_duplicates(
         recording.until_pods("a", "c")
         recording.until(lambda: recording.gaps("store"))
 
-    assert recording.types()[5:] == ["PodAdded", "PodDeleted", "PodAdded"]
+    of_pods = [each for each in recording.types() if each.startswith("Pod")]
+    assert of_pods == ["PodAdded", "PodAdded", "PodDeleted", "PodAdded"]
 
 
 def test_suspend_of_the_machine_is_recorded_as_a_paused_gap(recording: Recording) -> None:

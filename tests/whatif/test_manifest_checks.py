@@ -189,6 +189,11 @@ def test_an_update_of_scheduling_may_change_only_min_count(kind, old, new, error
             updated(scheduled(kind, new), scheduled(kind, old))
 
 
+@pytest.mark.parametrize("kind", SCHEDULING_AT)
+def test_a_mistyped_stored_object_is_not_compared(kind):
+    updated(scheduled(kind, GANG), scheduled(kind, {"schedulingPolicy": "gang"}))
+
+
 def test_only_a_cron_job_can_switch_its_policy():
     updated(scheduled("CronJob", GANG), scheduled("CronJob", BASIC))
     with pytest.raises(BadRequest, match="the basic/gang policy variant is immutable after creation"):

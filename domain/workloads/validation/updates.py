@@ -20,6 +20,7 @@ from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_kinds.field_selection import select_fields
 from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.domain.workloads.validation.batch import CronJobSpec, JobSpec
 from ganger.domain.workloads.validation.batch_rules import (
     GENERATED_LABELS,
     INDEXED,
@@ -47,7 +48,7 @@ def validate_update(
     if declared.kind.group not in ("apps", "batch"):
         return manifest, []
     old = stored.get("spec")
-    if not isinstance(old, dict):
+    if not isinstance(old, dict) or _is_mistyped_batch_spec(declared, old):
         return manifest, []
     new = select_fields(
         json.decode(json.encode(manifest["spec"])), declared.kept["spec"], declared.annotations
@@ -75,6 +76,17 @@ def validate_update(
     raise_if_invalid(manifest, _job_update_faults(new, old, after, before))
     warning = "this Job exists already: the API server refuses any change of its command, env or volumes"
     return {**manifest, "spec": {**manifest["spec"], "template": old["template"]}}, [warning]
+
+
+def _is_mistyped_batch_spec(declared: ReadKind, spec: Json) -> bool:
+    """Whether the stored spec of a Job or a CronJob cannot be compared, as in a hand-written dump."""
+    if declared.kind.group != "batch":
+        return False
+    try:
+        (CronJobSpec if declared.kind.name == "CronJob" else JobSpec).read(spec)
+    except WrongTypes:
+        return True
+    return False
 
 
 def _is_subset(part: Any, whole: Any) -> bool:
