@@ -29,7 +29,8 @@ def save(name, objects):
 
 def whatif(cluster, change):
     """With Pods in two namespaces, a dump is taken to have all Pods."""
-    cluster = [*cluster, manifests.pod("dns", namespace="kube-system", node=cluster[0]["metadata"]["name"])]
+    node = cluster[0]["metadata"]["name"]
+    cluster = [*cluster, *(manifests.pod("agent", namespace=each, node=node) for each in ("logs", "dns"))]
     result = ganger(
         "whatif", "--from", save("cluster.json", cluster), "-f", save("job.json", change), "-o", "json"
     )

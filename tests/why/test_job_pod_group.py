@@ -106,10 +106,8 @@ def test_remedy_removes_topology_constraint_from_the_job():
 def test_remedy_widens_topology_constraint_in_the_job():
     nodes = [manifests.node(name, gpu=2, labels={"rack": name, "zone": "z"}) for name in "ab"]
     first, *_ = answer([*nodes, *with_pods(job(IN_RACK, 4))], TRAIN, forks=40).would_help
-    assert (
-        first.change
-        == "change the topology constraint in spec.scheduling of Job train from rack to zone, and submit it again"
-    )
+    where = "the topology constraint in spec.scheduling of Job train"
+    assert first.change == f"change {where} from rack to zone, and submit it again"
     assert first.proved
 
 

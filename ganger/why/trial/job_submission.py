@@ -18,7 +18,15 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectObserved, Payload, PodAdded, PodDeleted, PodGroupAdded, PodUpdated
+from ganger.domain.log.events import (
+    ObjectObserved,
+    Payload,
+    PodAdded,
+    PodDeleted,
+    PodGroupAdded,
+    PodGroupUpdated,
+    PodUpdated,
+)
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.template_defaults import template_as_created
@@ -361,7 +369,7 @@ def _pod_set_refers_to_gang(pods: Manifest) -> bool:
 
 
 def _without_preemption(event: Payload) -> Payload:
-    if not isinstance(event, PodAdded | PodGroupAdded):
+    if not isinstance(event, PodAdded | PodGroupAdded | PodGroupUpdated) or not isinstance(event.object, Raw):
         return event
     manifest = json.decode(event.object)
     manifest["spec"]["preemptionPolicy"] = "Never"
