@@ -56,7 +56,7 @@ def wrapped(job):
     return custom("workload.codeflare.dev/v1beta2", "AppWrapper", {"components": [{"template": job}]})
 
 
-def dump(*, server=0, kubelets=0, listed=()):
+def dump(*, server=0, kubelets=0, listed=(), there=()):
     node = build.node("n1", gpu=8)
     node["status"]["nodeInfo"] = {"kubeletVersion": f"v1.{kubelets}.0" if kubelets else ""}
     facts = {
@@ -64,7 +64,7 @@ def dump(*, server=0, kubelets=0, listed=()):
         "minorVersion": server,
         "listed": [{"kind": kind} for kind in listed],
     }
-    return {"apiVersion": "v1", "kind": "List", "items": [node], "ganger": facts}
+    return {"apiVersion": "v1", "kind": "List", "items": [node, *there], "ganger": facts}
 
 
 def verdict(result):
@@ -91,6 +91,7 @@ SINCE = [
     pytest.param([group("v1alpha3"), MEMBER], 37, "scheduling.k8s.io/v1alpha3", id="an alpha PodGroup"),
     pytest.param([group("v1alpha2"), PLAIN], 36, "scheduling.k8s.io/v1alpha2", id="a PodGroup of 1.36"),
     pytest.param([composite("v1beta1"), PLAIN], 38, "scheduling.k8s.io/v1beta1", id="a beta tree"),
+    pytest.param([job_set(scheduling=GANG)], 37, "spec.scheduling", id="a JobSet"),
     pytest.param([GANG_JOB], 37, "spec.scheduling", id="a Job"),
     pytest.param(
         [manifest("CronJob", {"spec.jobTemplate.spec.scheduling": {}})],
@@ -140,6 +141,14 @@ def test_a_dump_without_a_version_serves_all(ask, manifests, since, named):
 )
 def test_each_field_that_asks_for_a_gang_is_refused_on_1_34(ask, job, path):
     assert f"is invalid: {path}: Forbidden: needs Kubernetes 1." in ask([job], server=34)
+
+
+def test_a_train_job_needs_what_its_runtime_asks_for(ask):
+    runtime_ref = {"name": "train", "kind": "TrainingRuntime"}
+    job = custom("trainer.kubeflow.org/v1alpha1", "TrainJob", {"runtimeRef": runtime_ref})
+    there = [runtime(scheduling=GANG)]
+    assert ask([job], server=37, there=there) == "starts"
+    assert "runtime.spec.scheduling: Forbidden: needs Kubernetes 1.37" in ask([job], server=36, there=there)
 
 
 @pytest.mark.parametrize("cluster", [{"server": 37}, {"kubelets": 37}])
