@@ -62,6 +62,14 @@ KIND_VERSIONS: Final[Mapping[tuple[str, str], ServedApi]] = {
 _GROUPS_OF_1_36: Final = ServedApi(POD_GROUP, 36)
 _GROUPS_OF_1_37: Final = ServedApi(POD_GROUP, 37)
 _TREES: Final = ServedApi(COMPOSITE_POD_GROUP, 37)
+_OF_RUNTIMES: Final = {
+    "spec.scheduling": _GROUPS_OF_1_37,
+    "spec.template.spec.scheduling": _GROUPS_OF_1_37,
+    "spec.template.spec.replicatedJobs.*.template.spec.scheduling": _GROUPS_OF_1_37,
+}
+
+RUNTIME: Final = "runtime"
+"""The field in which a completed TrainJob has the spec of its runtime, or None if that does not exist."""
 
 FIELDS: Final[Mapping[str, Mapping[str, ServedApi]]] = {
     POD.qualified_name: {
@@ -88,18 +96,12 @@ FIELDS: Final[Mapping[str, Mapping[str, ServedApi]]] = {
         "spec.replicatedJobs.*.template.spec.scheduling": _GROUPS_OF_1_37,
     },
     "LeaderWorkerSet.leaderworkerset.x-k8s.io": {"spec.scheduling": _GROUPS_OF_1_37},
-    "TrainJob.trainer.kubeflow.org": {"runtime.spec.scheduling": _GROUPS_OF_1_37},
-    **{
-        f"{runtime}.trainer.kubeflow.org": {
-            "spec.scheduling": _GROUPS_OF_1_37,
-            "spec.template.spec.scheduling": _GROUPS_OF_1_37,
-            "spec.template.spec.replicatedJobs.*.template.spec.scheduling": _GROUPS_OF_1_37,
-        }
-        for runtime in ("TrainingRuntime", "ClusterTrainingRuntime")
-    },
+    "TrainJob.trainer.kubeflow.org": {f"{RUNTIME}.{path}": api for path, api in _OF_RUNTIMES.items()},
+    "TrainingRuntime.trainer.kubeflow.org": _OF_RUNTIMES,
+    "ClusterTrainingRuntime.trainer.kubeflow.org": _OF_RUNTIMES,
 }
 """By qualified kind and path, in which `*` is each item of a list.
 
 A Pod's fields also apply to Pod templates. A custom resource has the releases whose groups its operator
-creates. A TrainJob has the field `runtime` once its reader has added the runtime that it names.
+creates.
 """

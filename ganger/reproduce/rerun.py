@@ -11,13 +11,18 @@ from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
 from ganger.domain.admission.resources import is_native_resource
 from ganger.domain.errors import Refused
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD, PRIORITY_CLASS
+from ganger.domain.kube.kinds import POD, PRIORITY_CLASS, WORKLOAD
 from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import PREEMPT_LOWER, PriorityClassFacts
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.pods_of_jobs import expand_job, is_of_known_job_kind, owners_of_given_pods
+from ganger.domain.workloads.jobs.pods_of_jobs import (
+    expand_job,
+    is_of_known_job_kind,
+    owners_of_given_pods,
+    qualified_kind,
+)
 from ganger.domain.workloads.skipped_kinds import is_skipped_kind
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.trial.dry_run_scheduler import queue_entity_of
@@ -76,11 +81,16 @@ def _no_manifest(position: int) -> NoReturn:
 def _apply(batch: Batch, objects: Mapping[int, dict[str, Any]]) -> Iterator[tuple[int, str]]:
     """Add to `batch` what is admitted, and yield the faults of the other objects."""
     owners = owners_of_given_pods(list(objects.values()))
+    workloads = {
+        each["metadata"]["name"]: each
+        for each in objects.values()
+        if qualified_kind(each) == WORKLOAD.qualified_name
+    }
     for place, (index, manifest) in enumerate(objects.items()):
         if place in owners or is_skipped_kind(manifest):
             continue
         try:
-            job = expand_job(manifest) if is_of_known_job_kind(manifest) else None
+            job = expand_job(manifest, lambda: workloads) if is_of_known_job_kind(manifest) else None
             for each in [manifest] if job is None else [*job.objects, *job.pods]:
                 batch.apply(each, namespace=None)
         except Refused as refusal:

@@ -2,7 +2,7 @@
 
 from collections.abc import Container, Iterator, Sequence
 from itertools import count
-from typing import Any
+from typing import Any, Final
 from uuid import NAMESPACE_URL, uuid5
 
 from ganger.domain.admission import faults
@@ -39,6 +39,8 @@ from ganger.why.trial.editing import (
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
+
+_NEEDS_NEW_JOB: Final = "this change may take effect only if you delete the job first, so that was simulated"
 
 
 def apply_to_fork(
@@ -200,6 +202,8 @@ def _apply_read_only_kind(
     )
     updated = cluster.state.read_objects[declared.name][key]
     if job is not None:
+        if job.is_replaced_by_update(cluster.state):
+            warnings = [*warnings, _NEEDS_NEW_JOB]
         append_with_garbage(cluster, job.events_of_update(cluster.state))
     if existing is not None:
         old, new = existing.manifest, updated.manifest

@@ -117,7 +117,10 @@ def _with_named_objects(
     if reader is None or not reader.named_kinds:
         return manifest
     stored = state.read_objects[reader.declared.name][outcome.key].manifest
-    return {**reader.with_referenced_objects(stored, state), **manifest}
+    try:
+        return {**reader.with_referenced_objects(stored, state), **manifest}
+    except ValueError:  # the answer for the job names the invalid field
+        return manifest
 
 
 def _unreadable_kinds_that_may_decide(job: SubmittedJob, state: State) -> list[str]:

@@ -35,6 +35,7 @@ from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry
 from ganger.whatif.submitted_jobs import STOPPED_BY_DEADLINE, SubmittedJob
 from ganger.whatif.unchecked import (
     adjust_for_extender,
+    describe_applied_copy,
     describe_unread_gang,
     job_assumption_sentences,
     may_fit_across_flavors,
@@ -162,7 +163,7 @@ class Submission(NamedTuple):
         if case is not None and is_placed and not doubt and (role := _role_without_bound_pod(case.job.pods)):
             doubt = f"enough Pods fit for its minimum, but no Pod of {role} does"
         if case is not None and not doubt:
-            doubt = describe_unread_gang(case)
+            doubt = describe_unread_gang(case) or describe_applied_copy(case)
         untested = (replace(one, commands=()) for each in self.dry_run.refusals for one in each.remedies)
         job = SubmittedJob(
             kind=self.ref.kind,

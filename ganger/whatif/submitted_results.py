@@ -14,7 +14,7 @@ from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
 from ganger.whatif.forking.forks import (
     Fork,
 )
-from ganger.whatif.kueue_cycles import with_case_before_change
+from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.submissions import Submission
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
@@ -24,13 +24,15 @@ _MOST_SEARCHES: Final = 5
 
 
 def submission_result(
-    submission: Submission, changed: Fork, job_of: Mapping[str, str], *, complete: bool
+    submission: Submission, without: Fork, changed: Fork, job_of: Mapping[str, str], *, complete: bool
 ) -> SubmittedJob:
     job = submission.final_result(changed, complete=complete)
     case = submission.case_for_fork(changed)
     view = JobView(submission.ref) if case is None else case.job
     entities = {each.subject for each in view.groups}
     entities.update(f"{POD_GROUP.name}/{pod.group}" if pod.group else pod.subject for pod in view.pods)
+    if view.parts:  # the change can have replaced the job's groups
+        entities.update(each.subject for each in case_in_fork(without, submission.ref).job.groups)
     root = None if case is None or case.record is None else root_group_of(case.state, case.record)
     return replace(
         job,

@@ -11,6 +11,7 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.gangs import queue_names_of_job
 from ganger.domain.workloads.controllers.kueue import (
@@ -28,6 +29,9 @@ from ganger.domain.workloads.creation.added_tolerations import describe_added_to
 from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.ownership import pods_and_groups_in
+from ganger.domain.workloads.jobs.pods_of_jobs import simulated_owner_reference
+from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.whatif.applied_gangs import is_third_party_pod_group, unchecked_paths_of_applied_group
 from ganger.why.case.case import Case
@@ -111,6 +115,23 @@ def describe_unread_gang(case: Case) -> str:
     ):
         return "it would have to preempt other Pods, and ganger does not read which of its Pods are a gang"
     return ""
+
+
+def describe_applied_copy(case: Case) -> str:
+    """Return a doubt if the job waits, and `ganger apply` has made running Pods of it in this cluster.
+
+    A simulated cluster does not store the job, so the submitted job is a second one.
+    """
+    if case.state.observed is not None or not case.job.pending or not (manifest := _job_manifest(case)):
+        return ""
+    uid = simulated_owner_reference(manifest)["uid"]
+    records = pods_and_groups_in(case.state, case.ref.namespace)
+    running = [each for each in records if isinstance(each, Pod) and each.bound_to and is_active(each)]
+    if not any(
+        owner.uid == uid for _, made in case.makers.pair_with_owners(running) for owner in made.owners
+    ):
+        return ""
+    return "its Pods run already, and it does not fit beside them; to replace them, add --delete-file"
 
 
 def unchecked_queue_clauses(

@@ -190,7 +190,10 @@ def whatif(
         assumed=tuple(assumed) or UNSET,
     )
     jobs = with_warnings_and_doubts(
-        [*(submission_result(one, changed, job_of, complete=complete) for one in submissions), *unknown],
+        [
+            *(submission_result(one, without, changed, job_of, complete=complete) for one in submissions),
+            *unknown,
+        ],
         outcomes,
         dry_run,
         doubts_by_namespace(changed.state, outcomes),

@@ -503,13 +503,13 @@ def _pod_group_key(pod: Mapping[str, Any]) -> str | None:
     return None if name is None else f"{pod['metadata']['namespace']}/{name}"
 
 
-# The PodGroups that a simulated cluster makes for Pods with the `workloadRef` of Kubernetes 1.35.
+# The PodGroups that follow a Workload: for Pods with the `workloadRef` of Kubernetes 1.35, and of Jobs.
 
 
 def _pod_groups_to_apply(
     world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]
 ) -> Iterator[dict[str, Any]]:
-    """Yield the PodGroups to generate when a Pod with a `workloadRef`, or its Workload, is stored."""
+    """Yield the PodGroups to generate or update when a Pod with a `workloadRef`, or a Workload, is stored."""
     if kind is POD and (named := _workload_ref_names(manifest)) is not None:
         namespace, (owner, name, template) = manifest["metadata"]["namespace"], named
         workload = world.get(WORKLOAD.name, f"{namespace}/{owner}")
@@ -522,6 +522,32 @@ def _pod_groups_to_apply(
         for name, template in sorted((gangs | _templates_by_generated_group(world, manifest)).items()):
             if (group := group_from_template(manifest, name, template)) is not None:
                 yield group
+    elif kind is WORKLOAD:
+        yield from _resized_groups_of_joined_jobs(world, manifest)
+
+
+def _resized_groups_of_joined_jobs(
+    world: OtherObjects, workload: Mapping[str, Any]
+) -> Iterator[dict[str, Any]]:
+    """Give the gang of each Job that has joined a changed Workload the minimum of its template.
+
+    Source: the Job controller, ensureDelegatedPodGroup.
+    """
+    metadata = workload["metadata"]
+    if world.get(WORKLOAD.name, WORKLOAD.key_of(metadata["namespace"], metadata["name"])) is None:
+        return
+    from ganger.domain.workloads.jobs.owners import controller_reference  # it loads the readers of all jobs
+
+    policies = {
+        each["name"]: each["schedulingPolicy"] for each in workload["spec"].get("podGroupTemplates", ())
+    }
+    for group in _objects_in_namespace_of(world, POD_GROUP, workload):
+        made_from, owner = group["spec"].get("workloadRef", {}), controller_reference(group["metadata"]) or {}
+        is_of_job = owner.get("apiVersion") == "batch/v1" and owner != controller_reference(metadata)
+        if is_of_job and made_from.get("workloadName") == metadata["name"]:
+            policy = policies.get(made_from["templateName"], {})
+            if "gang" in policy and "gang" in group["spec"]["schedulingPolicy"]:
+                yield {**group, "spec": {**group["spec"], "schedulingPolicy": policy}}
 
 
 def _templates_by_generated_group(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:

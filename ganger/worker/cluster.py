@@ -100,17 +100,18 @@ class Cluster(CommittingLog, ObjectViews):
         actor: str = USER,
         dry_run: bool = False,
         idempotency_key: str | None = None,
+        delete: Sequence[tuple[Kind, str]] = (),
     ) -> "list[RequestOutcome]":
-        """Create or update objects by their whole manifests, as one batch in the given order.
+        """Create or update objects by their whole manifests, and then `delete` others, as one batch.
 
         Raises a Refused, and appends nothing, if one of them is not admitted.
         """
-        return self._execute_one(
-            lambda batch: [batch.apply(manifest, namespace=namespace) for manifest in manifests],
-            actor=actor,
-            dry_run=dry_run,
-            idempotency_key=idempotency_key,
-        )
+
+        def admit(batch: "Batch") -> "list[RequestOutcome]":
+            applied = [batch.apply(manifest, namespace=namespace) for manifest in manifests]
+            return [*applied, *batch.delete_all(delete, grace=None)]
+
+        return self._execute_one(admit, actor=actor, dry_run=dry_run, idempotency_key=idempotency_key)
 
     def configure(
         self, document: dict[str, Any], *, actor: str = USER, dry_run: bool = False

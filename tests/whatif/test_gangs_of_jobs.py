@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, expand_job, simulated_job_uid
+from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, expand_job
 from ganger.testing import manifests
 from support.commands.odd_input import ganger, no_settings
 from support.objects import gang_jobs as jobs
@@ -67,7 +67,7 @@ def waiting(job, *given):
     for pod in made.pods:
         pod["metadata"]["labels"][MADE_FOR_ROLE] = _role_of(pod, made.facts.roles)  # no child Job counts it
         pod["spec"]["containers"][0]["resources"]["requests"]["nvidia.com/gpu"] = "8"
-    stored = {**job, "metadata": {**job["metadata"], "uid": simulated_job_uid(job)}}
+    stored = {**job, "metadata": {**job["metadata"], "uid": made.owner["uid"]}}
     return [stored, *given, *made.objects, *made.pods]
 
 
@@ -99,6 +99,55 @@ def test_a_gang_that_is_only_proposed_gets_no_verdict_and_no_victims(way, nodes)
     assert (answer["submitted"][0]["starts"], victims(answer), answer["endedForGood"]) == (None, [], [])
 
 
+def _in_order(job_set):
+    job_set["spec"]["startupPolicy"] = {"startupPolicyOrder": "InOrder"}
+
+
+def _after_first(job_set):
+    job_set["spec"]["replicatedJobs"][1]["dependsOn"] = [{"name": "a", "status": "Ready"}]
+
+
+def _one_rack_each(job_set):
+    job_set["metadata"]["annotations"] = {"alpha.jobset.sigs.k8s.io/exclusive-topology": jobs.RACK}
+
+
+@pytest.mark.parametrize("create_later", [_in_order, _after_first, _one_rack_each])
+def test_a_gang_that_may_wait_for_itself_gets_no_verdict_and_no_victims(create_later):
+    roles = [jobs.replicated(name, 1, 2, **URGENT) for name in "ab"]
+    job_set = jobs.job_set(roles, {"replicatedJobs": [{"targetReplicatedJobs": ["a", "b"]}]})
+    create_later(job_set)
+    answer = whatif(full_cluster(2, 2), [job_set])
+    assert (answer["submitted"][0]["starts"], victims(answer)) == (None, [])
+
+
+def test_no_size_is_tested_that_the_min_count_of_a_role_would_contradict():
+    job = jobs.leader_worker_set(1, 4, {"replica": {"worker": with_minimum(GANG, 3)}})
+    remedies = submitted(nodes_in_racks(3, minor=38), [job])["wouldHelp"]
+    assert [each["kind"] for each in remedies if each["proved"]] == ["addNodes"]
+
+
+@pytest.mark.parametrize("owner", [("v1", "Pod"), ("v1", "ConfigMap")])
+def test_a_group_whose_owner_is_no_job_can_be_patched(owner):
+    group = manifests.group("train", 2)
+    reference = {"apiVersion": owner[0], "kind": owner[1], "name": "x", "uid": "x", "controller": True}
+    group["metadata"]["ownerReferences"] = [reference]
+    pods = [manifests.pod(name, gpu=8, group="train") for name in "ab"]
+    remedies = why([*nodes_in_racks(1, minor=38), group, *pods], "podgroup/train")["wouldHelp"]
+    assert any("patch podgroup" in command for each in remedies for command in each["commands"])
+
+
+def test_the_runtime_of_a_train_job_needs_a_cluster_that_serves_its_groups():
+    runtime = jobs.runtime(GANG)
+    runtime["spec"]["template"]["spec"]["scheduling"] = runtime["spec"].pop("scheduling")
+    job = submitted([*nodes_in_racks(2, minor=34), runtime], [jobs.train_job(2)])
+    assert "spec.template.spec.scheduling of its runtime" in job["notJudged"]
+
+
+def test_a_mistyped_topology_in_a_dump_is_named():
+    job_set = jobs.job_set([jobs.replicated("a", 1, 2)], {"schedulingConstraints": {"topology": ["rack"]}})
+    assert "topology: Invalid value" in json.dumps(why([*nodes_in_racks(2), job_set], "jobset/train"))
+
+
 def test_the_spare_pods_of_one_gang_do_not_start_another():
     job = submitted(nodes_in_racks(4, minor=38), gang_jobs(4, 2, 2, GANG)["JobSet by Job"].objects)
     assert job["starts"] is False
@@ -109,7 +158,7 @@ def test_the_spare_pods_of_one_gang_do_not_start_another():
 def test_an_owned_or_joining_job_gets_its_group_from_1_38_on(way, minor, starts):
     job = submitted(nodes_in_racks(2, 2, minor=minor), gang_jobs(3, 3, 1, IN_RACK)[way].objects)
     assert job["starts"] is starts
-    assert any("Kubernetes 1.37" in each for each in job["assumed"]) is starts
+    assert any("Before 1.38" in each for each in job["assumed"]) is starts
 
 
 def test_in_1_37_a_job_joins_the_workload_of_its_owner():

@@ -1,6 +1,6 @@
 """The gangs that a job declares: those that the labels and annotations of its Pod templates name."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping
 from typing import Any, Final
 
 from ganger.domain.log.unchecked_names import sanitize_name
@@ -9,6 +9,7 @@ from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.domain.workloads.gang_systems.kueue import WORKLOAD_NAME
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.pods_of_jobs import ExpandedJob
 from ganger.domain.workloads.jobs.reader import JobFacts, PodRole
 from ganger.domain.workloads.jobs.unchecked_fields import unchecked_gang_requests
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
@@ -24,22 +25,34 @@ def declared_gang_names(facts: JobFacts) -> set[str]:
     return {sanitize_name(name) for name in names if name}
 
 
-def describe_ignored_gang(facts: JobFacts, pods: Sequence[Mapping[str, Any]]) -> str:
-    """Name what asks for a gang of `pods` that a simulated cluster does not form; empty if nothing does."""
-    loose = [pod for pod in pods if not _is_in_simulated_gang(pod)]
-    if len(pods) < 2 or not loose:
+def describe_ignored_gang(job: ExpandedJob) -> str:
+    """Name what asks for a gang that a simulated cluster does not form; empty if nothing does."""
+    facts = job.facts
+    basic = {
+        each["metadata"]["name"]
+        for each in job.objects
+        if "basic" in each["spec"].get("schedulingPolicy", ())
+    }
+    loose = [pod for pod in job.pods if not _is_in_simulated_gang(pod, basic)]
+    if len(job.pods) + len(job.later_roles) < 2 or not loose:
         return ""
     if paths := unchecked_gang_requests(facts.unchecked):
         return paths[0]
     if facts.other_gang:
         return facts.other_gang
+    if any(GANG_NAME in pod["metadata"]["labels"] for pod in loose):
+        return f"the label {GANG_NAME} beside a spec.scheduling that is no gang"
     systems = (adapter.system for pod in loose for adapter in ADAPTERS if _asks_scheduler_of(adapter, pod))
     return next((f"the gang of {system} that they name" for system in systems), "")
 
 
-def _is_in_simulated_gang(pod: Mapping[str, Any]) -> bool:
-    names_group = not pod["spec"].keys().isdisjoint(("schedulingGroup", "workloadRef"))
-    return names_group or GANG_NAME in pod["metadata"]["labels"]
+def _is_in_simulated_gang(pod: Mapping[str, Any], basic_groups: Container[str]) -> bool:
+    """A PodGroup that a Pod names goes before its labels. The user's own PodGroup is taken for a gang."""
+    match pod["spec"]:
+        case {"schedulingGroup": {"podGroupName": str(name)}}:
+            return name not in basic_groups
+        case _:
+            return "workloadRef" in pod["spec"] or GANG_NAME in pod["metadata"]["labels"]
 
 
 def _asks_scheduler_of(adapter: GangSystemAdapter, pod: Mapping[str, Any]) -> bool:

@@ -71,6 +71,7 @@ def read_group_request(
     names_gang = policy.fields.get("gang") is not None
     names_basic = policy.fields.get("basic") is not None
 
+    _check_types_of_rules(block)
     terms = {each: block.fields[each] for each in _COPIED_FIELDS if block.fields.get(each)}
     if priority_class := ManifestSection(roles[0].template or {}).at("spec").text("priorityClassName"):
         terms["priorityClassName"] = priority_class
@@ -82,6 +83,15 @@ def read_group_request(
         terms=terms,
         path=block.path,
     )
+
+
+def _check_types_of_rules(block: ManifestSection) -> None:
+    for constraint in block.at("schedulingConstraints").items_of("topology"):
+        constraint.text("key")
+    for claim in block.items_of("resourceClaims"):
+        for name in ("name", "resourceClaimName", "resourceClaimTemplateName"):
+            claim.text(name)
+    block.at("disruptionMode")
 
 
 def read_request_of_job(
@@ -128,13 +138,13 @@ def group_count(request: GroupRequest, roles: Sequence[PodRole]) -> int:
 
 
 def minimum_with_groups(requests: Iterable[GroupRequest], roles: Sequence[PodRole]) -> int | None:
-    """Return how many Pods give each gang its `minCount`; None if that takes all Pods."""
-    spare = sum(
+    """Return how many Pods give each gang its minimum; None if no request has a `minCount`."""
+    spare = [
         max(group_size(each, roles) - each.min_count, 0) * group_count(each, roles)
         for each in requests
         if each.min_count is not None
-    )
-    return sum(role.number for role in roles) - spare if spare else None
+    ]
+    return sum(role.number for role in roles) - sum(spare) if spare else None
 
 
 # What a job gets in a certain cluster.
@@ -173,7 +183,7 @@ def _with_joined_group(
     """From 1.38 on, a Job names its Workload and waits for it. In 1.37, it can only join its owner's."""
     is_old = version.lacks_groups_of_owned_jobs
     if is_old and not (joined.owner and joined.template):
-        ignored = f"Kubernetes 1.37 ignores {_named_annotations(joined)} of this Job."
+        ignored = f"Before 1.38, Kubernetes ignores {_named_annotations(joined)} of this Job."
         return _with_own_groups(facts._replace(joins=None, assumed=(*facts.assumed, ignored)), version)
     if is_old or not (version.minor or joined.workload):
         joined = joined._replace(workload=_workload_of_owner(joined.owner, workloads))
@@ -209,7 +219,7 @@ def _workload_of_owner(owner: tuple[str, str] | None, workloads: Mapping[str, Ma
 
 
 def _without_groups(facts: JobFacts, reason: str) -> JobFacts:
-    sentence = f"Kubernetes 1.37 schedules its Pods one by one: {reason}."
+    sentence = f"Before 1.38, Kubernetes schedules its Pods one by one: {reason}."
     return facts._replace(groups=(), joins=None, minimum=None, assumed=(*facts.assumed, sentence))
 
 

@@ -56,34 +56,39 @@ def put_into_groups(
     the job has already. Its None stands for Pods without a group, and their new siblings get none either.
     """
     new_groups: dict[GroupSlot, list[str]] = defaultdict(list)
-    workload = _workload_name(metadata["ownerReferences"][0])
     grouped = []
     for role, pod in pods:
         slot = slot_of(facts, role, pod["metadata"].get("labels") or {})
         if slot is None or slot in existing:
             name = None if slot is None else existing[slot]
         else:
-            name = _group_name(workload, facts, slot)
+            name = _group_name(metadata["ownerReferences"][0], facts, slot)
             new_groups[slot].append(role)
         grouped.append(pod if name is None else _as_member(pod, name))
-    return JobGroups(list(_new_objects(facts, metadata, workload, new_groups)), grouped)
+    return JobGroups(list(_new_objects(facts, metadata, new_groups)), grouped)
 
 
 def _new_objects(
-    facts: JobFacts, metadata: Mapping[str, Any], workload: str, members: Mapping[GroupSlot, Sequence[str]]
+    facts: JobFacts, metadata: Mapping[str, Any], members: Mapping[GroupSlot, Sequence[str]]
 ) -> Iterator[_Manifest]:
-    if members and not any(each.workload for each in facts.groups):
-        yield _manifest(WORKLOAD, workload, metadata, _workload_spec(facts, metadata["ownerReferences"][0]))
+    owner = metadata["ownerReferences"][0]
+    requests_by_workload: dict[str, list[int]] = defaultdict(list)
+    for index, request in enumerate(facts.groups):
+        if members and not request.workload:
+            requests_by_workload[_workload_name(owner, facts, index)].append(index)
+    for name, indexes in requests_by_workload.items():
+        yield _manifest(WORKLOAD, name, metadata, _workload_spec(owner, facts, indexes))
+
     for slot, roles in members.items():
         request = facts.groups[slot.request]
         # The Pods are counted, since Kueue can admit fewer than the job asks for.
         size = sum(role not in request.later for role in roles)
         made_from = {
-            "workloadName": request.workload or workload,
+            "workloadName": _workload_name(owner, facts, slot.request),
             "templateName": _template_name(facts, slot.request),
         }
         spec = {"workloadRef": made_from, **_group_terms(request, size)}
-        yield _manifest(POD_GROUP, _group_name(workload, facts, slot), metadata, spec)
+        yield _manifest(POD_GROUP, _group_name(owner, facts, slot), metadata, spec)
 
 
 def minimum_of_group(request: GroupRequest, facts: JobFacts) -> int:
@@ -95,15 +100,15 @@ def _needed_size(request: GroupRequest, facts: JobFacts) -> int:
     return group_size(request, (role for role in facts.roles if role.name not in request.later))
 
 
-def _workload_spec(facts: JobFacts, owner: Mapping[str, Any]) -> _Manifest:
+def _workload_spec(owner: Mapping[str, Any], facts: JobFacts, indexes: Iterable[int]) -> _Manifest:
+    templates = []
+    for index in indexes:
+        request = facts.groups[index]
+        terms = _group_terms(request, _needed_size(request, facts))
+        templates.append({"name": _template_name(facts, index), **terms})
     api_group = owner["apiVersion"].rpartition("/")[0]
-    return {
-        "controllerRef": {"apiGroup": api_group, "kind": owner["kind"], "name": owner["name"]},
-        "podGroupTemplates": [
-            {"name": _template_name(facts, index), **_group_terms(request, _needed_size(request, facts))}
-            for index, request in enumerate(facts.groups)
-        ],
-    }
+    controller = {"apiGroup": api_group, "kind": owner["kind"], "name": owner["name"]}
+    return {"controllerRef": controller, "podGroupTemplates": templates}
 
 
 def _group_terms(request: GroupRequest, size: int) -> _Manifest:
@@ -111,21 +116,33 @@ def _group_terms(request: GroupRequest, size: int) -> _Manifest:
     return {"schedulingPolicy": policy, **deepcopy(request.terms)}
 
 
-def _workload_name(owner: Mapping[str, Any]) -> str:
+def _name_prefix(owner: Mapping[str, Any]) -> str:
     return f"{owner['name'][:_LONGEST_JOB_NAME].rstrip('.')}-{_digest(owner['uid'])}"
+
+
+def _workload_name(owner: Mapping[str, Any], facts: JobFacts, index: int) -> str:
+    """The Jobs of a JobSet that ask for groups themselves share no Workload: it has at most 8 templates."""
+    request = facts.groups[index]
+    if request.workload:
+        return request.workload
+    return _group_name(owner, facts, GroupSlot(index)) if request.is_of_owned_job else _name_prefix(owner)
 
 
 def _template_name(facts: JobFacts, index: int) -> str:
     name = facts.groups[index].name.replace(".", "-")
-    if len(name) <= _LONGEST_LABEL:
+    is_unique = all(each.name != facts.groups[index].name for each in facts.groups[:index])
+    if is_unique and len(name) <= _LONGEST_LABEL:
         return name
-    suffix = f"-{_digest(name)}"
+    suffix = f"-{_digest(f'{name}/{index}')}"
     return name[: _LONGEST_LABEL - len(suffix)] + suffix
 
 
-def _group_name(workload: str, facts: JobFacts, slot: GroupSlot) -> str:
-    template = _template_name(facts, slot.request) if len(facts.groups) > 1 else ""
-    return "-".join(filter(None, (workload, template, slot.unit)))
+def _group_name(owner: Mapping[str, Any], facts: JobFacts, slot: GroupSlot) -> str:
+    """After a template, a dot comes before the unit: the name of another template can end in a number."""
+    if len(facts.groups) == 1:
+        return "-".join(filter(None, (_name_prefix(owner), slot.unit)))
+    name = f"{_name_prefix(owner)}-{_template_name(facts, slot.request)}"
+    return f"{name}.{slot.unit}" if slot.unit else name
 
 
 def _digest(text: str) -> str:

@@ -17,11 +17,20 @@ from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.group_requests import facts_in_cluster
+from ganger.domain.workloads.jobs.job_groups import GroupSlot, slot_of
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
 from ganger.domain.workloads.jobs.ownership import JobNode, OwnershipIndex, ownership_index_for
 from ganger.domain.workloads.jobs.pods_of_jobs import filter_simulated_pods, roles_still_missing
-from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
+from ganger.domain.workloads.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobPart,
+    JobReader,
+    PodRole,
+    is_active,
+    role_index,
+)
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -119,6 +128,31 @@ def group_named_by_templates(state: State, namespace: str, roles: Iterable[PodRo
     templates = (ManifestSection(role.template or {}) for role in roles)
     names = {each.at("spec", "schedulingGroup").text("podGroupName") for each in templates}
     return state.groups.get(f"{namespace}/{names.pop()}") if len(names) == 1 else None
+
+
+def groups_by_slot(state: State, job: JobView, facts: JobFacts) -> dict[GroupSlot, Group | None]:
+    """Return the job's existing groups, as its Pods show them. None stands for Pods without a group."""
+    native = {each.key: each for each in native_pod_groups(job)}
+    found: dict[GroupSlot, Group | None] = {}
+    if len(native) == len(facts.groups) == 1 and not facts.groups[0].unit_label:
+        found[GroupSlot(0)] = next(iter(native.values()))
+    for pod in filter(is_active, job.pods):
+        if (slot := slot_of_pod(facts, pod)) is not None:
+            group = state.groups.get(pod.group or "")
+            found.setdefault(slot, None if group is None or group.foreign else group)
+    return found
+
+
+def slot_of_pod(facts: JobFacts, pod: Pod) -> GroupSlot | None:
+    """A Pod that has the marks of no role has the role without marks, as a LeaderWorkerSet's workers do."""
+    index = role_index(facts.roles, pod)
+    unmarked = (role.name for role in facts.roles if not role.marks)
+    role = next(unmarked, "") if index is None else facts.roles[index].name
+    return slot_of(facts, role, dict(pod.labels))
+
+
+def native_pod_groups(job: JobView) -> list[Group]:
+    return [each for each in job.groups if each.kind == POD_GROUP.name and not each.foreign]
 
 
 def unshared_root_groups(state: State, job: JobView) -> list[Group]:

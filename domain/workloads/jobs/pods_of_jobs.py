@@ -80,7 +80,8 @@ def owner_reference(manifest: Mapping[str, Any], uid: str) -> dict[str, Any]:
 class ExpandedJob(NamedTuple):
     """A job with its Workload and PodGroups (`objects`) and its Pods, which have the reference `owner`.
 
-    `obstacle` says why the job's controller would make none of them.
+    `obstacle` says why the job's controller would make none of them. `later_roles` are the roles of a job
+    with gangs that get no Pods, because they begin only after other Pods have completed.
     """
 
     manifest: Mapping[str, Any]
@@ -89,6 +90,7 @@ class ExpandedJob(NamedTuple):
     objects: list[dict[str, Any]]
     pods: list[dict[str, Any]]
     obstacle: str
+    later_roles: list[str]
 
     @property
     def title(self) -> str:
@@ -114,7 +116,9 @@ def expand_job(
     `workloads` returns the Workloads of its namespace by name, and `given` are objects that jobs can name.
     A suspended job has no Pods. Raise BadRequest if the job is invalid or lacks a Pod template.
     """
-    name, facts = manifest_name(manifest), _facts_in_simulated_cluster(manifest, workloads, given)
+    name = manifest_name(manifest)
+    manifest = {**manifest, "metadata": {**manifest["metadata"], "name": name}}  # it can have a generateName
+    facts, later_roles = _facts_in_simulated_cluster(manifest, workloads, given)
     if any(role.template is None for role in facts.roles):
         instead = (
             "its runtime, too" if READER_OF[qualified_kind(manifest)].named_kinds else "the Pods instead"
@@ -123,29 +127,35 @@ def expand_job(
     if (number := sum(role.number for role in facts.roles)) > MAX_PODS:
         raise BadRequest(f"{_title_of(manifest)} has {number:,} Pods: must have at most {MAX_PODS:,}")
 
-    owner = owner_reference(manifest, simulated_job_uid(manifest))
+    owner = simulated_owner_reference(manifest)
     place = {"namespace": manifest["metadata"]["namespace"]} if manifest["metadata"].get("namespace") else {}
     metadata = {**place, "ownerReferences": [owner]}
     objects, pods = put_into_groups(facts, metadata, _numbered_pods(name, metadata, facts))
     obstacle = describe_failed_join(facts.joins) if facts.joins and pods else ""
-    return ExpandedJob(manifest, facts, owner, objects, pods, obstacle)
+    return ExpandedJob(manifest, facts, owner, objects, pods, obstacle, later_roles)
 
 
-def simulated_job_uid(manifest: Mapping[str, Any]) -> str:
-    """Return the uid by which the objects of a simulated cluster name this job as their owner."""
-    return uid_for_name(f"{qualified_kind(manifest)}/{manifest_name(manifest)}")
+def simulated_owner_reference(job: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the reference by which the objects of a simulated cluster name this job as their owner."""
+    return owner_reference(job, uid_for_name(f"{qualified_kind(job)}/{manifest_name(job)}"))
 
 
 def _facts_in_simulated_cluster(
     manifest: Mapping[str, Any],
     workloads: Callable[[], Mapping[str, Mapping[str, Any]]],
     given: Iterable[Mapping[str, Any]],
-) -> JobFacts:
+) -> tuple[JobFacts, list[str]]:
+    """Return the facts of a job, and its `later_roles`."""
     reader = READER_OF[qualified_kind(manifest)]
     with _refusing_invalid(manifest):
         named = (with_own_unchecked_fields(_NAMED_KINDS[qualified_kind(each)], each) for each in given)
         whole = reader.with_given_objects(with_own_unchecked_fields(reader.declared, manifest), named)
-        return facts_in_cluster(reader.parse_job(whole), whole, ClusterVersion(), workloads)
+        facts = facts_in_cluster(reader.parse_job(whole), whole, ClusterVersion(), workloads)
+        has_gangs = facts.groups or facts.may_be_unread_gang
+        in_the_end = (
+            {role.name: role.number for role in reader.roles_for_quota(whole, facts)} if has_gangs else {}
+        )
+    return facts, [role.name for role in facts.roles if in_the_end.get(role.name) and not role.number]
 
 
 def _numbered_pods(

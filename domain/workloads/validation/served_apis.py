@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.api_history import FIELDS, KIND_VERSIONS, UNRELEASED, ServedApi
+from ganger.domain.kube.api_history import FIELDS, KIND_VERSIONS, RUNTIME, UNRELEASED, ServedApi
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.version_rules import NEWEST
 from ganger.domain.state.state import State
@@ -47,7 +47,9 @@ class UnservedUse(NamedTuple):
     @property
     def doubt(self) -> str:
         """Completes a sentence about the object: "uses spec.scheduling, which needs …"."""
-        return f"uses {self.use.api_version or format_path(self.use.path)}, which {self.reason}"
+        path = self.use.path
+        field = f"{format_path(path[1:])} of its runtime" if path[0] == RUNTIME else format_path(path)
+        return f"uses {self.use.api_version or field}, which {self.reason}"
 
 
 def find_unserved_uses(manifest: Mapping[str, Any], state: State) -> Iterator[UnservedUse]:

@@ -9,7 +9,7 @@ from ganger.cli import options
 from ganger.cli.options import pass_settings
 from ganger.cli.source.objects import RequestResult
 from ganger.questions.job_objects import JobObjects
-from ganger.questions.manifest_files import Manifests, add_location_to_errors, read_manifests
+from ganger.questions.manifest_files import Manifests, read_manifests
 from ganger.questions.notes import warn
 from ganger.questions.settings import Settings
 
@@ -45,14 +45,15 @@ def command(
         from ganger.cli.source.remote import RemoteObjectReader
 
         remote = RemoteObjectReader(server, settings.cluster)
-        manifests = JobObjects(manifests, remote.list_if_any, namespace).to_apply(
-            cache(remote.scheduler_names)
-        )
-        with add_location_to_errors(manifests):
-            for manifest in manifests:
+        jobs = JobObjects(manifests, remote.list_if_any, namespace)
+        application = jobs.to_apply(cache(remote.scheduler_names))
+        with application.explaining_refusals():
+            for manifest in application.manifests:
                 _print_results(
                     [remote.apply(manifest, namespace=namespace, dry_run=dry_run)], dry_run=dry_run
                 )
+        deleted = remote.delete(application.surplus, grace=None, ignore_not_found=True, dry_run=dry_run)
+        _print_results(deleted, dry_run=dry_run)
     else:
         _print_results(
             _apply_manifests(settings, manifests, namespace=namespace, dry_run=dry_run), dry_run=dry_run
@@ -70,9 +71,12 @@ def _apply_manifests(
         jobs = JobObjects(
             manifests, lambda kind, place: cluster.list_objects(kind, namespace=place), namespace
         )
-        manifests = jobs.to_apply(cache(lambda: cluster.state.config.with_implied_names().scheduler_names))
-        with add_location_to_errors(manifests):
-            outcomes = cluster.apply(manifests, namespace=namespace, dry_run=dry_run)
+        application = jobs.to_apply(cache(lambda: cluster.state.config.with_implied_names().scheduler_names))
+        surplus = [(each.kind, each.key) for each in application.surplus]
+        with application.explaining_refusals():
+            outcomes = cluster.apply(
+                application.manifests, namespace=namespace, dry_run=dry_run, delete=surplus
+            )
     return [
         RequestResult(outcome.kind, outcome.key.rpartition("/")[2], outcome.change, outcome.warnings)
         for outcome in outcomes

@@ -10,6 +10,7 @@ from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.flags import hint_command
 from ganger.history.times.moments import parse_duration_us
+from ganger.questions.job_objects import JobObjects
 from ganger.questions.manifest_files import (
     Manifests,
     add_location_to_errors,
@@ -192,7 +193,8 @@ def _targets_to_delete(
 ) -> list[NamedObject]:
     targets = parse_named_targets(words, namespace, parse_kind_to_delete) if words else []
     if files:
-        manifests = read_manifests(files, recursive=recursive)
+        given = read_manifests(files, recursive=recursive)
+        manifests = JobObjects(given, lambda kind, namespace: (), namespace).to_delete()  # a job's Pods
         with add_location_to_errors(manifests):
             targets += [object_named_by_manifest(manifest, namespace) for manifest in manifests]
     return targets

@@ -17,6 +17,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.history.history import HistoryEntry
 from ganger.questions.named_objects import Purpose, ResolvedName
+from ganger.questions.notes import warn
 from ganger.questions.settings import DEFAULT_NAMESPACE
 from ganger.questions.targets import NameQuery
 from ganger.tables.printer_columns import CellTable, Header
@@ -53,19 +54,23 @@ class RemoteObjectReader:
         return sorted(({**named, **item} for item in listed.items), key=key_of)
 
     def list_if_any(self, kind: Kind, namespace: str) -> list[ApiObject]:
-        """Do as `list_objects`, also before the cluster's first event."""
+        """Do as `list_objects`, also before the cluster's first event. Only warn if the user may not list."""
         try:
             return self.list_objects(kind, namespace)
         except FromServer as refusal:
-            if refusal.reason == "NotFound":
-                return []
-            raise
+            if refusal.reason == "Forbidden":
+                warn(f"you may not list {kind.plural}, so those of a job are not looked at")
+            elif refusal.reason != "NotFound":
+                raise
+            return []
 
-    def scheduler_names(self) -> tuple[str, ...]:
-        """The values of `schedulerName` that the cluster serves. Raises FromServer."""
+    def scheduler_names(self) -> tuple[str, ...] | None:
+        """The values of `schedulerName` that the cluster serves; None if the user may not read them."""
         try:
             names = tuple(each["schedulerName"] for each in self._client.config()["profiles"])
         except FromServer as refusal:
+            if refusal.reason == "Forbidden":
+                return None
             if refusal.reason != "NotFound":  # a cluster begins with its first event
                 raise
             names = (DEFAULT_SCHEDULER,)

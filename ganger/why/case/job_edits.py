@@ -20,7 +20,7 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import FieldPath, JobPart, PodRole
+from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart, PodRole
 from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_group_ref
@@ -103,8 +103,11 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
     labels = _lowered_minimum_labels(roles, pods_left)
     if smaller is None or labels is None or _minimum_despite_shrinking(case, top) > pods_left:
         return None
+    if (min_counts := _lowered_min_counts(top.facts, smaller)) is None:
+        return None
 
-    changes = _lowered_size_fields(smaller) | labels
+    changes = _lowered_size_fields(smaller) | labels | min_counts
+    with_min_count = (", and its minCount",) if min_counts else ()
     changes_fixed_template = bool(labels) and not can_edit_template_labels(top)
     step = follow_up_step_clause(case, is_template=changes_fixed_template)
     needs_new_job = changes_fixed_template and bool(step) and not top.reader.in_the_way
@@ -112,7 +115,7 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
     declared = top.reader.declared
     return Remedy(
         kind=Fix.LOWER_MINIMUM,
-        phrase=(*_describe_shrinking(top.ref, roles, smaller, labels), *step),
+        phrase=(*_describe_shrinking(top.ref, roles, smaller, labels), *with_min_count, *step),
         edits=_field_edits(declared.name, top.ref, changes),
         subjects=(top.ref.subject,),
         before=str(smaller.fields[smaller.name]),
@@ -145,6 +148,15 @@ def _lowered_minimum_labels(roles: Sequence[PodRole], pods_left: int) -> _FieldV
     if any(_role_label_minimum(each) > total or not each.path for each in labelled):
         return None  # other jobs are in its gang, or the label is not its user's
     return {(*each.path, "metadata", "labels", GANG_MINIMUM): str(pods_left) for each in labelled}
+
+
+def _lowered_min_counts(facts: JobFacts, smaller: _SmallerRole) -> _FieldValues | None:
+    """Return the `minCount` that must shrink with the role, if any; None if the job does not have it."""
+    for request in facts.groups:
+        if smaller.role.name in request.roles and (request.min_count or 0) > smaller.size:
+            is_of_job = request.minimum_at[-1:] == ("minCount",) and facts.minimum is not None
+            return {request.minimum_at: smaller.size} if is_of_job else None
+    return {}
 
 
 def _lowered_size_fields(smaller: _SmallerRole) -> _FieldValues:
@@ -265,7 +277,7 @@ def _minimum_despite_shrinking(case: Case, top: JobPart) -> int:
         if group.foreign and group.kind == POD_GROUP and not _minimum_from_label(case, group, top)
         if not _is_minimum_the_job_size(case, group) and not (has_operator and has_owner(case, group))
     )
-    own = None if top.facts is None else top.facts.minimum
+    own = None if top.facts is None or top.facts.groups else top.facts.minimum
     return max([own or 0, *minimums])
 
 

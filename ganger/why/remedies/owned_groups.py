@@ -15,16 +15,19 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.remedy_kinds import FEWER_RULES_KINDS
-from ganger.domain.kube.kinds import POD_GROUP, SCHEDULING, WORKLOAD
+from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD
 from ganger.domain.state.objects import Group
 from ganger.domain.workloads.jobs.group_requests import MIN_COUNT
-from ganger.domain.workloads.jobs.job_view import StoredWorkloads
+from ganger.domain.workloads.jobs.job_view import StoredWorkloads, slot_of_pod
 from ganger.domain.workloads.jobs.manifests import format_path
+from ganger.domain.workloads.jobs.owners import controller_reference
+from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, GroupRequest, JobPart
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy, follow_up_step_clause
-from ganger.why.trial.requested_groups import slot_of_pod
 
 
 class GroupOrigin(NamedTuple):
@@ -47,8 +50,8 @@ def origin_of_changed_group(case: Case, change: Remedy) -> GroupOrigin | None:
     if group is None or group.foreign or group.kind != POD_GROUP.name:
         return None
     manifest = case.manifests_at([group.manifest])[group.manifest]
-    owner = _controller_of(manifest)
-    if owner is None or str(owner.get("apiVersion")).startswith(f"{SCHEDULING}/"):
+    owner = controller_reference(manifest["metadata"])
+    if owner is None or not is_job_kind(qualified_kind(owner)):
         return None
 
     ref = Ref(owner["kind"], group.namespace, owner["name"])
@@ -58,7 +61,7 @@ def origin_of_changed_group(case: Case, change: Remedy) -> GroupOrigin | None:
     for part in parts:
         if (request := _request_for(case, part, group)) is not None:
             return GroupOrigin(group, part, request, made_from if request.workload else None)
-    job = next(part for part in parts if part.ref == ref)
+    job = next((part for part in parts if part.ref == ref), JobPart(ref, ""))
     if ref.kind != BatchJobReader.declared.kind.name:
         return GroupOrigin(group, job, None)
     if not made_from or _names_own_group(job):
@@ -67,19 +70,17 @@ def origin_of_changed_group(case: Case, change: Remedy) -> GroupOrigin | None:
     return GroupOrigin(group, job, None, made_from if is_joined else None)
 
 
-def _controller_of(manifest: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    owners = manifest["metadata"].get("ownerReferences") or ()
-    return next((each for each in owners if each.get("controller")), None)
-
-
 def _request_for(case: Case, job: JobPart, group: Group) -> GroupRequest | None:
-    if job.facts is None or not job.facts.groups:
+    facts = job.facts
+    if job.reader and job.reader.named_kinds and job.manifest:  # once it has children, it lacks its runtime
+        facts = facts_if_valid(job.reader, job.manifest, case.state)
+    if facts is None or not facts.groups:
         return None
-    if len(job.facts.groups) == 1:
-        return job.facts.groups[0]
+    if len(facts.groups) == 1:
+        return facts.groups[0]
     members = (case.state.pods[key] for key in sorted(case.state.members_of(group.key).pending))
-    slot = next((slot_of_pod(job.facts, pod) for pod in members), None)
-    return None if slot is None else job.facts.groups[slot.request]
+    slot = next((slot_of_pod(facts, pod) for pod in members), None)
+    return None if slot is None else facts.groups[slot.request]
 
 
 def _names_own_group(job: JobPart) -> bool:
@@ -91,7 +92,8 @@ def _has_made_workload(case: Case, group: Mapping[str, Any], job: Mapping[str, A
     """A Workload of the Job's own is also an owner of its PodGroup, which shows it if it was not read."""
     workloads = StoredWorkloads(case.state, case.manifests_at, group["metadata"]["namespace"])
     workload = workloads.get(group["spec"]["workloadRef"]["workloadName"])
-    if workload is not None and (_controller_of(workload) or {}).get("uid") == job.get("uid"):
+    owner = None if workload is None else controller_reference(workload["metadata"])
+    if owner is not None and owner.get("uid") == job.get("uid"):
         return True
     return any(each["kind"] == WORKLOAD.name for each in group["metadata"]["ownerReferences"])
 

@@ -20,7 +20,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY, TASK_MINIMUMS
 from ganger.domain.workloads.jobs.group_requests import facts_in_cluster
 from ganger.domain.workloads.jobs.job_groups import minimum_of_group
-from ganger.domain.workloads.jobs.job_view import JobView, StoredWorkloads
+from ganger.domain.workloads.jobs.job_view import JobView, StoredWorkloads, groups_by_slot
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, read_job_facts
@@ -35,7 +35,6 @@ from ganger.why.trial.job_removal import (
     removal_events,
     source_objects_of,
 )
-from ganger.why.trial.requested_groups import groups_by_slot
 
 
 class EditedJob:
@@ -58,30 +57,38 @@ class EditedJob:
             return list(map(_without_labels, old)) != list(map(_without_labels, new))
         return old != new
 
+    def is_replaced_by_update(self, state: State) -> bool:
+        """Return whether the edits take effect only if the job is deleted, and is submitted again."""
+        return self._reader.keeps_its_size and self._differs_from(self._facts_in(state))
+
+    def _differs_from(self, facts: JobFacts) -> bool:
+        return (facts.roles, facts.groups) != (self._before.roles, self._before.groups)
+
     def events_of_update(self, state: State) -> list[Payload]:
         """Return what the job's controller does after an edit in place."""
         facts = self._facts_in(state)
-        is_changed = (facts.roles, facts.groups) != (self._before.roles, self._before.groups)
-        if self._reader.keeps_its_size and is_changed:
+        if self.is_replaced_by_update(state):
             return self.events_of_resubmission(state)  # its controller would ignore the edit
         lost = JobObjects(pods=tuple(pod.key for pod in self._pods_lost_by_update(facts)))
         events = removal_events(state, lost)
         groups = self._groups_in(state)
-        if facts.groups and is_changed:
+        if facts.groups and self._differs_from(facts):
             events += self._updates_of_requested_groups(state, facts, lost)
         elif len(groups) == 1 and facts.roles != self._before.roles:
             events += self._group_updates(state, groups[0], self._minimum_after(groups[0], facts))
         return events
 
     def _updates_of_requested_groups(self, state: State, facts: JobFacts, lost: JobObjects) -> list[Payload]:
-        """Give each group that keeps a Pod its new minimum. The other groups are made anew with the Pods."""
+        """Give each group that stays its new minimum. The other groups are made anew with the Pods."""
         gone = set(lost.pods)
-        left = self._job._replace(pods=tuple(pod for pod in self._job.pods if pod.key not in gone), groups=())
+        left = self._job._replace(pods=tuple(pod for pod in self._job.pods if pod.key not in gone))
+        if _rules_of_groups(facts) != _rules_of_groups(self._before):
+            left = left._replace(groups=())
         slots = groups_by_slot(state, left, facts)
         kept = {group.subject: (slot, group) for slot, group in slots.items() if group is not None}
         native = (each.subject for each in self._groups_in(state) if not each.foreign)
         events = removal_events(state, JobObjects(groups=tuple(each for each in native if each not in kept)))
-        for slot, group in kept.values():
+        for slot, group in () if self._reader.repeats else kept.values():  # a run keeps its own minimum
             events += self._group_updates(state, group, minimum_of_group(facts.groups[slot.request], facts))
         return events
 

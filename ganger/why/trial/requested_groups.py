@@ -5,12 +5,12 @@ from typing import NamedTuple
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD
-from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
+from ganger.domain.state.objects import PREEMPT_LOWER, Group
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_groups import GroupSlot, put_into_groups, slot_of
-from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.domain.workloads.jobs.job_groups import put_into_groups
+from ganger.domain.workloads.jobs.job_view import JobView, groups_by_slot, native_pod_groups
 from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, owner_reference
-from ganger.domain.workloads.jobs.reader import JobFacts, is_active, role_index
+from ganger.domain.workloads.jobs.reader import JobFacts
 from ganger.why.trial.admitted_gangs import resolve_pod_priority
 
 
@@ -36,34 +36,9 @@ def group_new_pods(state: State, job: JobView, pods: Sequence[Manifest]) -> Grou
     first_members = {_group_named_by(pod): pod for pod in reversed(members)}
     new = (each for each in objects if not _is_stored_workload(state, each))
     admitted = [_as_admitted(state, each, top.uid, first_members) for each in new]
-    empty = (each for each in _native_groups(job) if not state.members_of(each.key).created_count)
+    empty = (each for each in native_pod_groups(job) if not state.members_of(each.key).created_count)
     replaced = [each for each in empty if each.name not in first_members]
     return GroupedPods(admitted, members, replaced if objects else [])
-
-
-def groups_by_slot(state: State, job: JobView, facts: JobFacts) -> dict[GroupSlot, Group | None]:
-    """Return the job's existing groups, as its Pods show them. None stands for Pods without a group."""
-    native = {each.key: each for each in _native_groups(job)}
-    found: dict[GroupSlot, Group | None] = {}
-    if len(native) == len(facts.groups) == 1 and not facts.groups[0].unit_label:
-        found[GroupSlot(0)] = next(iter(native.values()))
-    for pod in filter(is_active, job.pods):
-        if (slot := slot_of_pod(facts, pod)) is not None:
-            group = state.groups.get(pod.group or "")
-            found.setdefault(slot, None if group is None or group.foreign else group)
-    return found
-
-
-def slot_of_pod(facts: JobFacts, pod: Pod) -> GroupSlot | None:
-    """A Pod that has the marks of no role has the role without marks, as a LeaderWorkerSet's workers do."""
-    index = role_index(facts.roles, pod)
-    unmarked = (role.name for role in facts.roles if not role.marks)
-    role = next(unmarked, "") if index is None else facts.roles[index].name
-    return slot_of(facts, role, dict(pod.labels))
-
-
-def _native_groups(job: JobView) -> list[Group]:
-    return [each for each in job.groups if each.kind == POD_GROUP.name and not each.foreign]
 
 
 def _is_stored_workload(state: State, made: Manifest) -> bool:

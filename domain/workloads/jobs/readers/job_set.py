@@ -12,6 +12,7 @@ from ganger.domain.workloads.jobs.group_requests import (
     MIN_COUNT,
     as_unread_tree,
     has_own_rules,
+    members_of,
     minimum_with_groups,
     read_group_request,
     read_request_of_job,
@@ -146,11 +147,10 @@ class JobSetReader(JobReader):
             unchecked=tuple(unchecked),
         )
         if spec.fields.get("scheduling") is None:
-            return _with_groups_of_jobs(facts, replicated)
-        facts = with_groups_of_set(facts, spec.at("scheduling"))
-        if any(roles_created_later(each, replicated) for each in facts.groups if each.is_gang):
-            return facts._replace(unchecked=(*facts.unchecked, WAITS_FOR_ITSELF))
-        return facts
+            facts = _with_groups_of_jobs(facts, replicated)
+        else:
+            facts = with_groups_of_set(facts, spec.at("scheduling"))
+        return with_doubt_about_order(facts, spec)
 
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
         _, spec, status = name_spec_and_status(manifest)
@@ -231,6 +231,20 @@ def _with_groups_of_jobs(facts: JobFacts, replicated: Sequence[ManifestSection])
         for request in read_request_of_job(each.at("template", "spec"), role.name, role, is_owned=True)
     )
     return facts._replace(groups=groups, minimum=minimum_with_groups(groups, facts.roles))
+
+
+def with_doubt_about_order(facts: JobFacts, spec: ManifestSection) -> JobFacts:
+    """Add a doubt if a gang has Pods that the JobSet with this `spec` creates only after other members."""
+    is_in_order = spec.at("startupPolicy").text("startupPolicyOrder") == "InOrder"
+    for gang in (each for each in facts.groups if each.is_gang):
+        members = members_of(gang, facts.roles)
+        has_dependents = roles_created_later(gang, spec.items_of("replicatedJobs")) != gang.later
+        has_followers = any(role.domains and role.domains.size > 1 for role in members)
+        if has_dependents or has_followers or (is_in_order and len(members) > 1):
+            stages = "a gang whose members are created one after another"
+            unchecked = (*facts.unchecked, WAITS_FOR_ITSELF)
+            return facts._replace(unchecked=unchecked, may_be_unread_gang=True, other_gang=stages)
+    return facts
 
 
 def roles_created_later(request: GroupRequest, replicated: Sequence[ManifestSection]) -> tuple[str, ...]:

@@ -192,7 +192,10 @@ def _with_groups(facts: JobFacts, spec: ManifestSection, level: SchedulingLevel)
     else:
         requests = [read_group_request(replica, "replica", facts.roles, is_gang_by_default=True)]
     size = (*spec.path, "leaderWorkerTemplate", "size")
-    groups = (each._replace(unit_label=_GROUP[0], minimum_at=size) for each in requests)
+    # A role's own minCount must equal its size, so the size alone cannot be lowered then.
+    groups = (
+        each._replace(unit_label=_GROUP[0], minimum_at=() if each.min_count else size) for each in requests
+    )
     return facts._replace(groups=tuple(groups))
 
 

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.api_history import RUNTIME
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -22,6 +23,7 @@ from ganger.domain.workloads.jobs.readers.job_set import (
     WAITS_FOR_ITSELF,
     JobSetReader,
     roles_created_later,
+    with_doubt_about_order,
     with_groups_of_set,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked_fields
@@ -44,9 +46,6 @@ _MERGE_KEYS: Final = {
     **dict.fromkeys(("containers", "initContainers", "replicatedJobs", "schedulingGates", "volumes"), "name"),
     "ports": "containerPort",
 }
-
-_RUNTIME: Final = "runtime"
-"""The field in which a completed TrainJob has the spec of its runtime, or None if that does not exist."""
 
 _JOB_SET: Final = JobSetReader()
 _METADATA: Final = fields(annotations=fields("", " ".join(PLACEMENT)))
@@ -118,7 +117,7 @@ class TrainJobReader(JobReader):
         if kind is None or not ref.name or not is_kind_read(state, kind, ref.namespace):
             return manifest
         if (runtime := find_manifest(state, kind, ref.key)) is None:
-            return {**manifest, _RUNTIME: None}
+            return {**manifest, RUNTIME: None}
         return _with_runtime(manifest, runtime)
 
     def with_given_objects(
@@ -141,16 +140,16 @@ class TrainJobReader(JobReader):
             failed=status.first_true_condition(self.controller, "Failed"),
             manager=spec.non_default_managed_by(*self.managers),
         )
-        if _RUNTIME not in manifest:
+        if RUNTIME not in manifest:
             unread = "the templates of its Pods are in its runtime, which was not read"
             return facts._replace(unchecked=() if manifest.get(UNCHECKED) else (unread,))
-        if manifest[_RUNTIME] is None:
+        if manifest[RUNTIME] is None:
             return facts._replace(absent=_runtime_ref(manifest))
         try:
             inner = _facts_of_job_set(manifest)
         except ValueError as error:
             raise ValueError(f"in the JobSet of its runtime, {error}") from None
-        is_gang = "coscheduling" in ManifestSection(manifest).at(_RUNTIME, "spec", "podGroupPolicy").fields
+        is_gang = "coscheduling" in ManifestSection(manifest).at(RUNTIME, "spec", "podGroupPolicy").fields
         return facts._replace(
             roles=_roles_without_paths(inner.roles),
             order=inner.order,
@@ -165,7 +164,7 @@ class TrainJobReader(JobReader):
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
         return (
             _JOB_SET.roles_for_quota(_build_job_set(manifest), facts)
-            if manifest.get(_RUNTIME)
+            if manifest.get(RUNTIME)
             else facts.roles
         )
 
@@ -182,7 +181,7 @@ def _with_runtime(train_job: Mapping[str, Any], runtime: Mapping[str, Any]) -> M
     if train_job.get(UNCHECKED):
         return train_job  # patches that are not evaluated can also make its Pods fit
     unchecked = [f"{path} of its {_runtime_ref(train_job).kind}" for path in runtime.get(UNCHECKED) or ()]
-    return {**train_job, _RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
+    return {**train_job, RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
 
 
 def _facts_of_job_set(train_job: Mapping[str, Any]) -> JobFacts:
@@ -190,14 +189,15 @@ def _facts_of_job_set(train_job: Mapping[str, Any]) -> JobFacts:
 
     Trainer's gangs do not wait for a role that depends on another member, such as MPI's launcher.
     """
-    job_set, runtime = _build_job_set(train_job), ManifestSection(train_job[_RUNTIME]).at("spec")
+    job_set, runtime = _build_job_set(train_job), ManifestSection(train_job[RUNTIME]).at("spec")
     facts = _JOB_SET.parse_job(job_set)
     if runtime.fields.get("scheduling") is None:
         return facts
     facts = with_groups_of_set(facts, runtime.at("scheduling"))
-    replicated = ManifestSection(job_set).at("spec").items_of("replicatedJobs")
+    spec = ManifestSection(job_set).at("spec")
+    replicated = spec.items_of("replicatedJobs")
     groups = (each._replace(later=roles_created_later(each, replicated)) for each in facts.groups)
-    return facts._replace(groups=tuple(groups))
+    return with_doubt_about_order(facts._replace(groups=tuple(groups)), spec)
 
 
 def _as_request_of_train_job(request: GroupRequest, trainer: ManifestSection) -> GroupRequest:
@@ -224,7 +224,7 @@ def _runtime_ref(train_job: Mapping[str, Any]) -> Ref:
 def _build_job_set(train_job: Mapping[str, Any]) -> dict[str, Any]:
     """Build the JobSet that the controller would create from a TrainJob and its attached runtime."""
     name, spec, _ = name_spec_and_status(train_job)
-    runtime = ManifestSection(train_job).at(_RUNTIME, "spec")
+    runtime = ManifestSection(train_job).at(RUNTIME, "spec")
     template = _strategic_merge(
         runtime.at("template").fields, {"metadata": {"annotations": spec.at("annotations").fields}}
     )

@@ -16,6 +16,7 @@ from ganger.domain.workloads.jobs.readers.leader_worker_set import (
     scheduling_level_of,
 )
 from ganger.domain.workloads.validation.operators.field_checks import (
+    NOT_NEGATIVE,
     Schema,
     path_of,
     refuse_value,
@@ -34,7 +35,12 @@ from ganger.domain.workloads.validation.operators.scheduling_levels import (
 
 OPERATOR: Final = "LeaderWorkerSet 1.0"
 SPEC: Final[Schema] = {
-    "leaderWorkerTemplate": {"leaderTemplate": POD_TEMPLATE, "workerTemplate": POD_TEMPLATE},
+    "leaderWorkerTemplate": {
+        "leaderTemplate": POD_TEMPLATE,
+        "size": NOT_NEGATIVE,
+        "workerTemplate": POD_TEMPLATE,
+    },
+    "startupPolicy": str,
     "scheduling": {**LEVEL, "replica": {**LEVEL, "leader": LEVEL, "worker": LEVEL}},
 }
 _ROLES: Final = ("leader", "worker")
