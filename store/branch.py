@@ -4,7 +4,8 @@ Nothing is copied. Events up to the position are read from the other log. The ha
 follows from the hash at the position.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 
 from ganger.domain.errors import PositionConflict
 from ganger.store.append import EventBatch, PendingAppends
@@ -13,7 +14,6 @@ from ganger.store.continued_log import ContinuedLog
 from ganger.store.errors import StoreError
 from ganger.store.log import (
     AppendOutcome,
-    CatchUp,
     EventLog,
     ExtraWrite,
     OutcomeCheck,
@@ -38,21 +38,22 @@ class Branch(ContinuedLog):
         self._subjects: dict[int, str] = {}
         self._positions: dict[str, list[int]] = {}
 
+    @contextmanager
+    def locked_until_append(self) -> Iterator[None]:
+        yield  # no other process can write to a branch
+
     def append_all(
         self,
         batches: Sequence[EventBatch],
         *,
         expected: int | None = None,
         check: OutcomeCheck | None = None,
-        catch_up: CatchUp | None = None,
         alongside: ExtraWrite | None = None,
     ) -> list[AppendOutcome]:
         """Append the batches in memory only, with the checks of `EventLog.append_all`."""
         assert alongside is None, "a branch has no transaction"
         if expected is not None and expected != self._row.position:
-            if catch_up is None:
-                raise PositionConflict(self.stream, expected=expected, head=self._row.position)
-            batches = catch_up()
+            raise PositionConflict(self.stream, expected=expected, head=self._row.position)
         unwritten = PendingAppends(self.stream, self._row, self._ids, self)
         outcomes = [append_or_return_error(unwritten, batch) for batch in batches]
         if check is not None:

@@ -20,7 +20,7 @@ from ganger.store.change_feed import HEADS_SQL, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
 from ganger.store.databases.lock_waits import run_when_unlocked
-from ganger.store.databases.sqlite import SQLite, initialize_file, is_write_protected
+from ganger.store.databases.sqlite import SQLite, is_write_protected, use_write_ahead_log
 from ganger.store.disks import is_disk_full
 from ganger.store.errors import (
     NotAStore,
@@ -79,6 +79,12 @@ class Store:
         with self.translated_errors, transaction as connection:
             if self._frozen is None:
                 self.require_not_upgraded(connection)
+            yield connection
+
+    @contextmanager
+    def reading_on(self, connection: Connection) -> Iterator[Connection]:
+        """Read within a transaction that is already open. Raises StoreError."""
+        with self.translated_errors:
             yield connection
 
     @contextmanager
@@ -236,7 +242,9 @@ def upgrade_store(location: str, *, timeout_s: float = 60) -> SchemaVersions:
         version = _read_version(store)
         version.require_not_too_new(store.where)
         if version.is_outdated or _has_prepared_snapshots(store):
-            _upgrade_schema(store, fresh=version.revision is None, timeout_s=timeout_s)
+            _upgrade_schema(store, timeout_s=timeout_s)
+        else:
+            _ensure_write_ahead_log(store)
     return SchemaVersions(version.revision, schema_revision.REVISION)
 
 
@@ -293,6 +301,7 @@ def _ensure_schema(store: Store, *, create: bool) -> None:
     version = _read_version(store)
     version.require_not_too_new(store.where)
     if not version.is_outdated:
+        _ensure_write_ahead_log(store)
         return
     revision = version.revision
     if store.read_only and revision is not None:
@@ -304,7 +313,7 @@ def _ensure_schema(store: Store, *, create: bool) -> None:
         raise SchemaOutdated(f"the tables of {store.where} are outdated: run `ganger db upgrade`")
     if revision is None and not create:
         raise StoreMissing(f"the database {store.where} has no store: create one with `ganger apply`")
-    _upgrade_schema(store, fresh=revision is None, timeout_s=0)
+    _upgrade_schema(store, timeout_s=0)
     if revision is not None:
         oldest = max(_read_version(store).requirements).release
         log.warning(
@@ -325,10 +334,18 @@ def _read_version(store: Store) -> StoreVersion:
         raise
 
 
-def _upgrade_schema(store: Store, *, fresh: bool, timeout_s: float) -> None:
-    store.require_writable()
-    if fresh and store.url.get_backend_name() == "sqlite":
+def _ensure_write_ahead_log(store: Store) -> None:
+    """Other tools, such as `alembic` and `VACUUM INTO`, make SQLite files in which a reader blocks writes."""
+    if store.read_only or not isinstance(store.backend, SQLite):
+        return
+    path = sqlite_path(store.url)
+    if path is None or not is_write_protected(path):
         with store.translated_errors:
-            initialize_file(store.engine)
+            use_write_ahead_log(store.engine)
+
+
+def _upgrade_schema(store: Store, *, timeout_s: float) -> None:
+    store.require_writable()
+    _ensure_write_ahead_log(store)
     migrate = partial(schema_revision.upgrade, where=store.where)
     run_when_unlocked(store.backend, migrate, translated_errors=store.translated_errors, timeout_s=timeout_s)

@@ -6,11 +6,11 @@ SQLAlchemy: it gets its statements from its store.
 
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from copy import copy
 from functools import cached_property, partial, reduce
 from itertools import chain
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from ganger.domain.errors import Expired, GangerError, PositionConflict
 from ganger.domain.log.envelope import Draft
@@ -66,9 +66,14 @@ OutcomeCheck = Callable[[Sequence[AppendOutcome]], None]
 ExtraWrite = Callable[["Connection"], None]
 """Writes more rows in the transaction of an append, while the stream is locked; raises an error to cancel."""
 
-CatchUp = Callable[[], Sequence[EventBatch]]
-"""Returns the batches of an append again, based on all events of the log, while no other process can
-append."""
+
+class _HeldLock(NamedTuple):
+    """The open transaction in which a thread has locked the stream for its next append."""
+
+    thread: int
+    transaction: ExitStack
+    connection: "Connection"
+    head: StreamRow
 
 
 class EventLog:
@@ -92,9 +97,9 @@ class EventLog:
     def _init_stream_state(self, stream: str) -> None:
         self.stream = stream
         self.seen = RewindDetector(stream)
-        self._appending = threading.Lock()
+        self._appending = threading.RLock()
         self._writing: _PendingWrite | None = None
-        self._locked: tuple[int, Connection] | None = None  # see _reuse_connection
+        self._held: _HeldLock | None = None
         self._head: StreamRow | None = None  # as last seen; checked when it is used
         self._known: dict[str, int] = {}
         self._forgotten = 0  # of the head for which `_known` is right
@@ -168,22 +173,22 @@ class EventLog:
         *,
         expected: int | None = None,
         check: OutcomeCheck | None = None,
-        catch_up: CatchUp | None = None,
         alongside: ExtraWrite | None = None,
     ) -> list[AppendOutcome]:
         """Append independent batches in one transaction; each gets its own result or error.
 
-        A refused batch does not affect the others. If the head is not `expected`, `catch_up` returns the
-        batches to append instead; without it PositionConflict is raised. Raises StoreError if the transaction
-        fails: then nothing is appended, except that after ConnectionLost this is unknown. An error raised by
-        `check` cancels the transaction; after a lost connection `check` may be called again.
+        A refused batch does not affect the others. Raises PositionConflict if the head is not `expected`.
+        Raises StoreError if the transaction fails: then nothing is appended, except that after ConnectionLost
+        this is unknown. An error raised by `check` cancels the transaction; after a lost connection `check`
+        may be called again.
         """
         with self._appending:
             self._writing = None
             try:
-                outcomes = None if check or alongside else self._try_append_without_lock(batches, expected)
+                needs_lock = check or alongside or self._held
+                outcomes = None if needs_lock else self._try_append_without_lock(batches, expected)
                 if outcomes is None:
-                    outcomes = self._append_locked(batches, expected, check, alongside, catch_up=catch_up)
+                    outcomes = self._append_locked(batches, expected, check, alongside)
             except ConnectionLost:
                 self._head = None
                 outcomes = self._retry_lost_append(batches, expected, check, alongside)
@@ -197,6 +202,20 @@ class EventLog:
         if newest:
             self.store.change_feed.announce_append(self.stream, newest)
         return outcomes
+
+    @contextmanager
+    def locked_until_append(self) -> Iterator[None]:
+        """Make other processes wait until this thread's next append has committed, or the block has ended.
+
+        Until then, the thread must not write anything else to the store, since it would wait for itself.
+        """
+        with self._appending, ExitStack() as transaction:
+            connection, head = transaction.enter_context(self._lock_stream())
+            self._held = _HeldLock(threading.get_ident(), transaction, connection, head)
+            try:
+                yield
+            finally:
+                self._held = None
 
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
         """Yield the events in a range of positions, in order; by default from the first to the newest.
@@ -424,15 +443,13 @@ class EventLog:
         check: OutcomeCheck | None,
         alongside: ExtraWrite | None,
         *,
-        catch_up: CatchUp | None = None,
         lost: _PendingWrite | None = None,
     ) -> list[AppendOutcome]:
         """Append under the stream's lock, and return each batch's outcome.
 
         `lost` is an earlier try whose connection broke. If that try did commit, its outcomes are returned.
         """
-        with self.store.write_transaction(checks_release=False) as connection:
-            head = self.store.backend.lock_stream(connection, self.stream)
+        with self._lock_stream() as (connection, head):
             self._check_not_rewound(connection, self.seen.head, LogHead(head.position, head.hash, head.at_us))
             if lost is not None:
                 last, outcomes = lost
@@ -441,10 +458,7 @@ class EventLog:
             if head.damage is not None:
                 raise MarkedAsDamaged(self.stream, head.damage)
             if expected is not None and expected != head.position:
-                if catch_up is None:
-                    raise PositionConflict(self.stream, expected=expected, head=head.position)
-                with self._reuse_connection(connection):
-                    batches = catch_up()
+                raise PositionConflict(self.stream, expected=expected, head=head.position)
             pending, outcomes = self._prepare_rows_and_outcomes(
                 head, batches, lambda: nullcontext(connection)
             )
@@ -497,19 +511,22 @@ class EventLog:
             raise self.seen.record_rewind(str(error)) from error
 
     @contextmanager
-    def _reuse_connection(self, connection: "Connection") -> Iterator[None]:
-        """Make this thread's reads use its open write connection, since the pool may have no other."""
-        self._locked = threading.get_ident(), connection
-        try:
-            yield
-        finally:
-            self._locked = None
+    def _lock_stream(self) -> Iterator[tuple["Connection", StreamRow]]:
+        """Yield a transaction that has locked the stream, and the stream's head. Commit it at the end."""
+        held, self._held = self._held, None
+        if held is None:
+            with self.store.write_transaction(checks_release=False) as connection:
+                yield connection, self.store.backend.lock_stream(connection, self.stream)
+        else:
+            with held.transaction:
+                yield held.connection, held.head
 
     def _read_transaction(self) -> AbstractContextManager["Connection"]:
-        locked = self._locked
-        if locked is None or locked[0] != threading.get_ident():
+        """A thread that has locked the stream reads on that connection, since the pool may have no other."""
+        held = self._held
+        if held is None or held.thread != threading.get_ident():
             return self.store.read_transaction()
-        return nullcontext(locked[1])
+        return self.store.reading_on(held.connection)
 
     def _prepare_rows_and_outcomes(
         self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"

@@ -75,6 +75,9 @@ class UnloggedCluster:
     def refresh(self) -> list[Event]:
         return []
 
+    def write_in_turn(self, write: Callable[[], bool]) -> bool:
+        return write()
+
     def manifest_at(self, position: int) -> dict[str, Any]:
         manifest: dict[str, Any] = msgspec.json.decode(self.manifests[position])
         return manifest

@@ -3,10 +3,13 @@
 `commit` appends one decision, unless an event since its snapshot makes it invalid. Requests, observations and
 runs of decisions are folded into the State before their transaction commits, so the log never has an event
 that cannot be folded. If the commit fails, the State is dropped. Listeners are called only after the commit.
+
+Each of them needs a State that is up to date. `write_in_turn` makes sure that a writer gets one, however fast
+other processes write.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
 from ganger.domain.log.envelope import NO_WRITERS, OBSERVER, SCHEDULER, Draft, Writers
@@ -14,6 +17,7 @@ from ganger.domain.log.events import Event, Payload
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.store.append import EventBatch as AppendedBatch
+from ganger.store.errors import CommitConflict
 from ganger.store.log import AppendOutcome, EventLog, ExtraWrite
 from ganger.worker.clocks import SystemClock
 from ganger.worker.folded_log import FoldedLog
@@ -23,6 +27,10 @@ if TYPE_CHECKING:  # slow to import, and not needed for reading a file
 
 
 Result = TypeVar("Result")
+
+LOCKED_WRITES: Final = 64
+"""After another process was faster, this one locks the log before each write, until so many writes in a row
+have found no new events. To lose a write costs more than the lock."""
 
 
 class AdmittedRequest(NamedTuple):
@@ -45,6 +53,30 @@ class CannotFold(Exception):
 
 class CommittingLog(FoldedLog):
     """An event log with its current State, to which this process appends atomically."""
+
+    _locked_writes_left = 0
+
+    def write_in_turn(self, write: Callable[[], Result]) -> Result:
+        """Call `write`, which reads the State and commits at most once, and return its result.
+
+        If another process was faster, the others wait while this one catches up and calls `write` again.
+        Otherwise a slow process could be overtaken for ever. Raises PositionConflict if the lock was lost
+        with its connection, and the log has grown.
+        """
+        with self.lock:
+            if not self._locked_writes_left:
+                try:
+                    return write()
+                except (PositionConflict, CommitConflict):
+                    self._locked_writes_left = LOCKED_WRITES
+                    self.refresh()
+            position = self.state.position  # before the lock, since loading a State can save a snapshot
+            with self.log.locked_until_append():
+                events = list(self.read_events(position))
+                self._fold_or_drop_state(events)
+                self._notify(events)
+                self._locked_writes_left = LOCKED_WRITES if events else self._locked_writes_left - 1
+                return write()
 
     def commit(self, decision: "Decision", *, epoch: int | None = None) -> list[Event]:
         """Append a decision as one batch, if it is still valid after the events since its snapshot.
@@ -130,19 +162,19 @@ class CommittingLog(FoldedLog):
             for index, payload in enumerate(payloads)
         ]
 
-        def admit() -> tuple[list[Exception | None], list[AdmittedRequest]]:
-            return [None], [AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))]
+        def write() -> list[Event]:
+            admitted = AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))
+            events, _ = self._fold_and_append_atomically([admitted], alongside)
+            self._notify_and_snapshot(events, listing=listing)
+            return events
 
-        with self.lock:
-            while True:
-                try:
-                    events = self._fold_and_append_atomically(*admit(), admit, alongside)
-                except PositionConflict:
-                    continue
-                except CannotFold as fault:
-                    raise fault.error from fault.__cause__
-                self._notify_and_snapshot(events, listing=listing)
-                return events[len(events) - len(payloads) :]
+        while True:
+            try:
+                return self.write_in_turn(write)
+            except PositionConflict:
+                continue
+            except CannotFold as fault:
+                raise fault.error from fault.__cause__
 
     def _fold_uncommitted(
         self, decisions: "Iterable[Decision]", epoch: int | None
@@ -159,28 +191,18 @@ class CommittingLog(FoldedLog):
         return batches, events
 
     def _fold_and_append_atomically(
-        self,
-        results: list[Result | Exception],
-        admitted: "list[AdmittedRequest]",
-        admit_again: "Callable[[], tuple[list[Result | Exception], list[AdmittedRequest]]]",
-        alongside: ExtraWrite | None = None,
-    ) -> list[Event]:
-        """Fold and append the `admitted` batches in one transaction. Returns all events new to the State.
+        self, admitted: Sequence[AdmittedRequest], alongside: ExtraWrite | None = None
+    ) -> tuple[list[Event], dict[int, GangerError]]:
+        """Fold and append the `admitted` batches in one transaction.
 
-        They are folded before the commit, so the log never has an event that cannot be folded. If the log has
-        grown, other processes wait while the requests are admitted again. Otherwise a slow process could be
-        overtaken for ever. `results` and `admitted` are updated in place. Raises CannotFold, and
-        PositionConflict if the connection was lost and the log has grown.
+        They are folded before the commit, so the log never has an event that cannot be folded. Returns the
+        new events, and the errors of the requests that the log has refused. Raises CannotFold, and
+        PositionConflict if the log has grown.
         """
         start_position = self.state.position
         events: list[Event] = []
+        refusals: dict[int, GangerError] = {}
         folding = False
-
-        def catch_up() -> list[AppendedBatch]:
-            events.extend(self.read_events(start_position))
-            self._fold(events)
-            results[:], admitted[:] = admit_again()
-            return [each.batch for each in admitted]
 
         def fold_all(outcomes: Sequence[AppendOutcome]) -> None:
             nonlocal folding
@@ -189,7 +211,7 @@ class CommittingLog(FoldedLog):
             folding = True
             for each, outcome in zip(admitted, outcomes, strict=True):
                 if isinstance(outcome, GangerError):
-                    results[each.request] = outcome
+                    refusals[each.request] = outcome
                 elif not outcome.replayed:
                     new = _numbered_events(each.payloads, outcome.first, each.batch.at)
                     try:
@@ -203,13 +225,13 @@ class CommittingLog(FoldedLog):
         try:
             batches = [each.batch for each in admitted]
             self._log_after_clock_check().append_all(
-                batches, expected=start_position, check=fold_all, catch_up=catch_up, alongside=alongside
+                batches, expected=start_position, check=fold_all, alongside=alongside
             )
         except BaseException:
-            if folding or events:  # the State may have been changed
+            if folding:  # the State may have been changed
                 self._drop_state(start_position)
             raise
-        return events
+        return events, refusals
 
     def _fold_appended(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
         """Fold events that this process has just appended, without reading them from the log."""

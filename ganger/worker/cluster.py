@@ -7,7 +7,6 @@ shows its objects by ObjectViews (`object_views.py`).
 import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from ganger.domain.errors import Forbidden, PositionConflict
@@ -15,7 +14,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.store.append import EventBatch as AppendedBatch
-from ganger.store.errors import DamageFound
+from ganger.store.errors import DamageFound, StoreError
 from ganger.store.log import EventLog
 from ganger.worker.atomic_commit import AdmittedRequest, CannotFold, CommittingLog
 from ganger.worker.clocks import Clock
@@ -141,36 +140,38 @@ class Cluster(CommittingLog, ObjectViews):
 
         All are committed in one transaction, so that many callers share one sync of the disk. If a request
         fails while it is admitted, encoded or folded, its result is the error, and the others are not
-        affected. Raises Forbidden for an observed cluster.
+        affected. Raises Forbidden for an observed cluster, and StoreError.
         """
         unfoldable: dict[int, Exception] = {}
-        admit_all = partial(self._admit_all, requests, actor, unfoldable)
         with self.lock:
             while True:
                 self.refresh()
-                if self.is_observed:
-                    raise Forbidden(
-                        f"{self.describe_observed_cluster()}, "
-                        f"and takes no changes: try them with `ganger whatif`"
-                    )
-                results, admitted = admit_all()
-                if not admitted:
-                    return results
                 try:
-                    events = self._fold_and_append_atomically(results, admitted, admit_all)
+                    return self.write_in_turn(lambda: self._admit_and_commit(requests, actor, unfoldable))
                 except PositionConflict:
                     continue
                 except CannotFold as fault:
                     unfoldable[fault.request] = fault.error  # try again without this request
-                    continue
-                self._notify_and_snapshot(events)
-                return results
 
     def new_batch(self) -> "Batch":
         """An empty batch on the current State."""
         from ganger.worker.batch import Batch
 
         return Batch(self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid)
+
+    def _admit_and_commit(
+        self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]
+    ) -> list[Result | Exception]:
+        if self.is_observed:
+            raise Forbidden(
+                f"{self.describe_observed_cluster()}, and takes no changes: try them with `ganger whatif`"
+            )
+        results, admitted = self._admit_all(requests, actor, unfoldable)
+        if not admitted:
+            return results
+        events, refusals = self._fold_and_append_atomically(admitted)
+        self._notify_and_snapshot(events)
+        return [refusals.get(index, result) for index, result in enumerate(results)]
 
     def _admit_all(
         self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]
@@ -192,6 +193,8 @@ class Cluster(CommittingLog, ObjectViews):
                 by = actor if request.user is None else f"{USER}:{request.user}"
                 drafts = [encode_event_for_append(payload, actor=by) for payload in payloads]
                 appended = AppendedBatch(drafts=drafts, at=at, idempotency_key=request.idempotency_key)
+            except StoreError:  # no fault of this request, and the transaction may have ended
+                raise
             except Exception as error:  # noqa: BLE001 — raised in the caller's thread
                 results.append(error)
                 batch.roll_back_to(mark)

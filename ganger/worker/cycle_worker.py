@@ -2,7 +2,7 @@
 
 Each step reads new events of the log, lets the simulated nodes or controllers act, or decides for the first
 entities in the queue. A decision is one batch. If many entities wait, a run of decisions shares one
-transaction. A decision that is no longer valid when it is committed is dropped, and made again.
+transaction. If another process has written in the meantime, the work is done again while that process waits.
 """
 
 import math
@@ -31,10 +31,6 @@ if TYPE_CHECKING:
 
 Listener = Callable[[State, Sequence[Event]], None]
 
-CONFLICT_COOLDOWN: Final = 64
-"""After a run was lost because another process wrote, so many decisions are committed one by one. Losing a
-run is slower than a few syncs of the disk."""
-
 _SPARE_STEPS: Final = 10_000
 
 
@@ -59,6 +55,8 @@ class Schedulable(Protocol):
 
     def new_batch(self) -> "Batch": ...
 
+    def write_in_turn(self, write: Callable[[], bool]) -> bool: ...
+
     def append(
         self, payloads: Sequence[Payload], *, actor: str, cause: int | None = None, epoch: int | None = None
     ) -> list[Event]: ...
@@ -71,7 +69,8 @@ class Schedulable(Protocol):
 class Limits(NamedTuple):
     """The most scheduling decisions, events and seconds for one transaction.
 
-    With 0 decisions, nothing is scheduled: only kubelets and controllers act.
+    With 0 decisions, nothing is scheduled: only kubelets and controllers act. `seconds` also limits how long
+    the scheduler waits for them.
     """
 
     decisions: int = 64
@@ -107,7 +106,6 @@ class Decider:
         self.behind = False
         """Whether the last run ended at a limit, so that more may be due."""
         self._timed = timed
-        self._one_by_one = 0
 
     def next_decision_time(self) -> int | None:
         """The next moment at which an entity is due to be scheduled; None: never."""
@@ -126,26 +124,36 @@ class Decider:
         if first is None:
             self.cluster.state.nodes.update_columns()  # now, since nothing else is due
             return False
-        if self._one_by_one or self.limits.decisions == 1 or not self.cluster.state.queue.has_several_due:
-            self._one_by_one = max(self._one_by_one - 1, 0)
+        try:
+            return self.cluster.write_in_turn(lambda: self._commit_due_decisions(first, began))
+        except PositionConflict:  # the store may have ended the lock, because a decision took too long
+            self._commit_next_decision_without_lock()
+            return True
+
+    def _commit_due_decisions(self, made: Decision, began: float) -> bool:
+        """Commit `made`, or a new decision if the log has grown since, and those that are due after it."""
+        state = self.cluster.state
+        first = made if made.snapshot == state.position else decide(state, self.cluster.clock.now())
+        if first is None:
+            return False
+        if self.limits.decisions == 1 or not state.queue.has_several_due:
             self._commit_one_decision(first, began)
             return True
         run = _DecisionRun(self.cluster, first, began, self.limits)
-        try:
-            self.cluster.commit_run(run, epoch=self.epoch)
-        except PositionConflict:
-            self._one_by_one = CONFLICT_COOLDOWN
-            self._commit_one_decision(first, began)
-        else:
-            self.behind = not run.exhausted
-            self._report_latencies(run.made)
+        self.cluster.commit_run(run, epoch=self.epoch)
+        self.behind = not run.exhausted
+        self._report_latencies(run.made)
         return True
 
+    def _commit_next_decision_without_lock(self) -> None:
+        began = time.perf_counter()
+        self.cluster.refresh()
+        if (decision := decide(self.cluster.state, self.cluster.clock.now())) is not None:
+            with suppress(CommitConflict):  # the next step decides again
+                self._commit_one_decision(decision, began)
+
     def _commit_one_decision(self, decision: Decision, began: float) -> None:
-        try:
-            self.cluster.commit(decision, epoch=self.epoch)
-        except CommitConflict:
-            return  # the next step reads the new events and decides again
+        self.cluster.commit(decision, epoch=self.epoch)
         self._report_latencies([(decision, began)])
 
     def _report_latencies(self, made: Sequence[tuple[Decision, float]]) -> None:
@@ -153,6 +161,17 @@ class Decider:
             now = time.perf_counter()
             for decision, began in made:
                 self._timed(decision.attempt, now - began)
+
+
+class _Component(NamedTuple):
+    """A part of the cluster that the worker plays.
+
+    `act` writes its next changes into a batch, and returns the position of their cause, if they have one.
+    """
+
+    actor: str
+    next_due: Callable[[], int | None]
+    act: Callable[["Batch"], int | None]
 
 
 class Worker(Decider):
@@ -175,6 +194,15 @@ class Worker(Decider):
         self._controllers = manager.ControllerManager(cluster.state)
         self._jumps = cluster.jumps
         self._pod_gc = _pod_gc_of(cluster) if pod_gc else None
+        self._components = (
+            _Component(kubelet.ACTOR, lambda: self._kubelet.next_due(cluster.state), self._run_kubelet),
+            _Component(podgc.ACTOR, self._next_pod_gc_time, self._run_pod_gc),
+            _Component(manager.ACTOR, lambda: 0 if self._controllers.has_work else None, self._reconcile),
+            _Component(manager.ACTOR, lambda: next_bind_deadline(cluster.state), self._expire_assumed_pods),
+        )
+        self._stuck_pods = _Component(SCHEDULER, self._next_stuck_time, self._log_stuck_pods)
+        self._waiting_since: float | None = None
+        """When the first step since the scheduler's last turn began."""
         cluster.listen(self._on_events)
 
     def close(self) -> None:
@@ -182,14 +210,26 @@ class Worker(Decider):
         self.cluster.unlisten(self._on_events)
 
     def step(self) -> bool:
-        """Run the next due kubelet, controller or scheduler step; return False if none was due."""
+        """Run the next due kubelet, controller or scheduler step; return False if none was due.
+
+        The first of them that has work gets the step. Once the others have waited for longer than
+        `limits.seconds`, each gets a turn.
+        """
         with self.cluster.lock:
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
-            return self._step_simulated_components() or (
-                self.limits.decisions > 0 and (self._log_stuck_pods() or self.schedule_due_entities())
-            )
+            now = time.perf_counter()
+            waiting_since = now if self._waiting_since is None else self._waiting_since
+            is_overdue = now - waiting_since > self.limits.seconds
+            has_acted = False
+            for component in (*self._components, self._stuck_pods):
+                has_acted |= self._run_if_due(component)
+                if has_acted and not is_overdue:
+                    self._waiting_since = waiting_since
+                    return True
+            self._waiting_since = None
+            return (self.limits.decisions > 0 and self.schedule_due_entities()) or has_acted
 
     def run_kubelets_and_controllers(self) -> None:
         """Let nodes and controllers do all that is due by now, without scheduling."""
@@ -243,8 +283,12 @@ class Worker(Decider):
         self.cluster.refresh()
         if self._jumps != self.cluster.jumps:  # events were pruned unseen, or the store went back
             self._pod_gc = self._pod_gc and _pod_gc_of(self.cluster)
-            self._jumps, self._kubelet = self.cluster.jumps, kubelet.Kubelet(self.cluster.state)
-            self._controllers = manager.ControllerManager(self.cluster.state)
+            self._jumps = self.cluster.jumps
+            self._rebuild_work_queues()
+
+    def _rebuild_work_queues(self) -> None:
+        self._kubelet = kubelet.Kubelet(self.cluster.state)
+        self._controllers = manager.ControllerManager(self.cluster.state)
 
     def _on_events(self, state: State, events: Sequence[Event]) -> None:
         self._kubelet.plan_for_events(state, events)
@@ -252,61 +296,56 @@ class Worker(Decider):
             self._controllers.enqueue_for_events(state, events)
 
     def _step_simulated_components(self) -> bool:
-        cluster = self.cluster
-        now = cluster.clock.now()
-        due = self._kubelet.next_due(cluster.state)
-        if due is None or due > now:
-            return self._run_pod_gc(now) or self._run_controllers() or self._expire_assumed_pods(now)
-        batch = cluster.new_batch()
-        self._kubelet.run_due_transitions(cluster.state, batch, now)
+        return any(self._run_if_due(component) for component in self._components)
+
+    def _run_if_due(self, component: _Component) -> bool:
+        """Let a component act, and commit its changes; False if it had none."""
         try:
-            cluster.append(batch.payloads, actor=kubelet.ACTOR, epoch=self.epoch)
+            return self._is_due(component) and self.cluster.write_in_turn(
+                lambda: self._commit_work(component)
+            )
         except PositionConflict:
-            self._kubelet = kubelet.Kubelet(cluster.state)
-        return True
+            return True  # the next step tries again
 
-    def _run_pod_gc(self, now: int) -> bool:
-        """End the Pods of a node that has been missing for long enough; False if there was none."""
-        due = self._next_pod_gc_time()
-        if self._pod_gc is None or due is None or due > now:
+    def _is_due(self, component: _Component) -> bool:
+        due = component.next_due()
+        return due is not None and due <= self.cluster.clock.now()
+
+    def _commit_work(self, component: _Component) -> bool:
+        if not self._is_due(component):  # the events of another process have ended the need
             return False
         batch = self.cluster.new_batch()
-        cause = self._pod_gc.delete_pods_of_next_node(self.cluster.state, batch)
-        with suppress(PositionConflict):  # the next step reads the new events and tries again
-            self.cluster.append(batch.payloads, actor=podgc.ACTOR, cause=cause, epoch=self.epoch)
-        return True
-
-    def _run_controllers(self) -> bool:
-        """Append the next writes of the controllers; False if there were none."""
-        if not self._controllers.has_work:
-            return False
-        batch = self.cluster.new_batch()
-        self._controllers.reconcile_next(self.cluster.state, batch)
+        cause = component.act(batch)
         if not batch.payloads:
             return False
         try:
-            self.cluster.append(batch.payloads, actor=manager.ACTOR, epoch=self.epoch)
+            self.cluster.append(batch.payloads, actor=component.actor, cause=cause, epoch=self.epoch)
         except PositionConflict:
-            self._controllers = manager.ControllerManager(self.cluster.state)
+            self._rebuild_work_queues()  # the lost work was taken from them
+            raise
         return True
 
-    def _expire_assumed_pods(self, now: int) -> bool:
-        """Give up on the assumed Pods that have waited for too long; False if there was none."""
-        due = next_bind_deadline(self.cluster.state)
-        if due is None or due > now:
-            return False
-        events = list(binding_outcome_events(self.cluster.state, now))
-        with suppress(PositionConflict):
-            self.cluster.append(events, actor=manager.ACTOR, epoch=self.epoch)
-        return True
+    def _run_kubelet(self, batch: "Batch") -> None:
+        self._kubelet.run_due_transitions(self.cluster.state, batch, batch.now)
 
-    def _log_stuck_pods(self) -> bool:
-        """Append an event for each Pod that is newly stuck terminating; False if there was none."""
-        if not (stuck := new_stuck_events(self.cluster.state, self.cluster.clock.now())):
-            return False
-        with suppress(PositionConflict):
-            self.cluster.append(stuck, actor=SCHEDULER, epoch=self.epoch)
-        return True
+    def _run_pod_gc(self, batch: "Batch") -> int:
+        """End the Pods of a node that has been missing for long enough."""
+        assert self._pod_gc is not None
+        return self._pod_gc.delete_pods_of_next_node(self.cluster.state, batch)
+
+    def _reconcile(self, batch: "Batch") -> None:
+        self._controllers.reconcile_next(self.cluster.state, batch)
+
+    def _expire_assumed_pods(self, batch: "Batch") -> None:
+        """Give up on the assumed Pods that have waited for too long."""
+        batch.payloads += binding_outcome_events(self.cluster.state, batch.now)
+
+    def _log_stuck_pods(self, batch: "Batch") -> None:
+        """Write an event for each Pod that is newly stuck terminating."""
+        batch.payloads += new_stuck_events(self.cluster.state, batch.now)
+
+    def _next_stuck_time(self) -> int | None:
+        return next_stuck_time(self.cluster.state) if self.limits.decisions else None
 
     def _next_pod_gc_time(self) -> int | None:
         return None if self._pod_gc is None else self._pod_gc.next_due(self.cluster.state)

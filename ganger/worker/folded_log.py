@@ -294,13 +294,16 @@ class FoldedLog:
         return list(self.read_events(self.log.position_before_start(), self.position))
 
     def _fold_and_publish(self, events: Sequence[Event]) -> None:
+        self._fold_or_drop_state(events)
+        self._notify_and_snapshot(events)
+
+    def _fold_or_drop_state(self, events: Sequence[Event]) -> None:
         start_position = self.state.position
         try:
             self._fold(events)
         except BaseException:
             self._drop_state(start_position)
             raise
-        self._notify_and_snapshot(events)
 
     def _drop_state(self, position: int) -> None:
         """Drop the State, which may be half changed. It is computed again for `position` when it is read."""
@@ -311,14 +314,18 @@ class FoldedLog:
         state = self.state
         self.clock.advance_to(fold(state, self.past_totals.sample_during_fold(state, events)).at)
 
-    def _notify_and_snapshot(self, events: Sequence[Event], *, listing: bool = False) -> None:
-        """Pass `events`, which are durable and folded, to the listeners. Save a snapshot if one is due."""
+    def _notify(self, events: Sequence[Event]) -> None:
+        """Pass `events`, which are durable and folded, to the listeners, and note if a snapshot is due."""
         if events:
-            self.past_totals.save_pending()
             for listener in self._listeners:
                 listener(self.state, events)
             before, every = events[0].position - 1, snapshot_interval(self.state)
             self._is_snapshot_due |= before // every != self.state.position // every
+
+    def _notify_and_snapshot(self, events: Sequence[Event], *, listing: bool = False) -> None:
+        """Notify the listeners of `events`, and save their samples, and a snapshot if one is due."""
+        self.past_totals.save_pending()
+        self._notify(events)
         if self._is_snapshot_due and not listing:
             self._is_snapshot_due = False
             self.save_snapshot(self.state)

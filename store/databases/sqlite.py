@@ -40,8 +40,9 @@ MAX_POLL_S: Final = 0.1
 PAGE_SIZE = 8192
 """Bytes. With 4096, lines of more than a kilobyte cost twice the writes; larger gains nothing."""
 
-WAL_LIMIT = 64 << 20
-"""Bytes to which the write-ahead log shrinks again. It grows during a long read, such as a backup."""
+WAL_LIMIT = 8 << 20
+"""A write-ahead log of more bytes is copied into the file, and then shrinks to this size. It goes on growing
+during a long read, such as a backup."""
 
 BUSY_TIMEOUT_S = 5.0
 """How long to wait for another writer; a URL's `?timeout=` overrides it."""
@@ -53,6 +54,9 @@ _ROWS_PER_STATEMENT = 32
 _NOT_UTF8 = "Could not decode to UTF-8"
 _BEGIN = "ganger_begin"
 """Execution option: the statement that begins a transaction, empty for none."""
+
+_WAL_PATH = "ganger_wal_path"
+"""Key in the `info` of a connection: the path of its write-ahead log."""
 
 _STREAM_ROW = (
     "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage FROM streams WHERE name = ?"
@@ -126,6 +130,8 @@ class WriteQueue:
             try:
                 driver = _driver_of(connection)
                 driver.execute("BEGIN IMMEDIATE")
+                if _size_of(connection.info[_WAL_PATH]) > WAL_LIMIT:
+                    _checkpoint_under_write_lock(connection)
                 self._last_begin, self._is_writing = time.monotonic(), True
                 yield connection
                 if connection.in_transaction():  # SQLAlchemy knows of it only if it has run a statement
@@ -140,6 +146,19 @@ class WriteQueue:
         finally:
             self._is_writing = False
             self._lock.release()
+
+
+def _checkpoint_under_write_lock(writer: Connection) -> None:
+    """Copy the write-ahead log into the file, while `writer` keeps other writers out. Then begin again.
+
+    SQLite's automatic checkpoint runs without that lock. Up to 3.51.2, it can miss that another process has
+    just started the log again, and later skip committed pages. Source: sqlite.org/wal.html, "The WAL-Reset
+    Bug". Only a transaction that begins after the checkpoint can start the log again.
+    """
+    with writer.engine.connect() as other:
+        _driver_of(other).execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+    _driver_of(writer).execute("ROLLBACK")
+    _driver_of(writer).execute("BEGIN IMMEDIATE")
 
 
 _queues: WeakValueDictionary[tuple[int, str], WriteQueue] = WeakValueDictionary()
@@ -245,12 +264,15 @@ class SQLite:
         synchronous = "FULL" if durable else "OFF"
 
         @event.listens_for(self.engine, "connect")
-        def _set_pragmas(connection: sqlite3.Connection, _record: object) -> None:
+        def _set_pragmas(connection: sqlite3.Connection, record: ConnectionPoolEntry) -> None:
             try:
                 connection.execute(f"PRAGMA synchronous = {synchronous}")  # this reads the schema
             except UnicodeDecodeError as error:  # SQLite's message quotes the damaged part of the schema
                 raise sqlite3.DatabaseError(f"{_NOT_UTF8}: {error}") from error
             connection.execute("PRAGMA foreign_keys = ON")
+            _, _, file = connection.execute("PRAGMA database_list").fetchone()
+            record.info[_WAL_PATH] = f"{file}-wal"
+            connection.execute("PRAGMA wal_autocheckpoint = 0")  # see _checkpoint_under_write_lock
             connection.execute(f"PRAGMA journal_size_limit = {WAL_LIMIT}")
             # Not `mode=ro`: such a connection cannot remove the -wal and -shm files when it closes.
             connection.execute(f"PRAGMA query_only = {read_only}")
@@ -350,9 +372,11 @@ class SQLite:
         return errors.StoreError(f"the store {where} reported an error: {cause}")
 
 
-def initialize_file(engine: Engine) -> None:
-    """Set the page size and WAL mode of an SQLite file without tables: the page size is fixed afterwards."""
+def use_write_ahead_log(engine: Engine) -> None:
+    """Switch an SQLite file to WAL mode, in which readers do not block writers. A new file gets PAGE_SIZE."""
     with engine.execution_options(**{_BEGIN: ""}).connect() as connection:
+        if connection.exec_driver_sql("PRAGMA journal_mode").scalar_one() == "wal":
+            return
         connection.exec_driver_sql(f"PRAGMA page_size = {PAGE_SIZE}")
         waits_ms = connection.exec_driver_sql("PRAGMA busy_timeout").scalar_one()
         until = time.monotonic() + waits_ms / 1000
@@ -387,10 +411,14 @@ def _uri_options_if_unwritable(path: Path) -> dict[str, str]:
 
 
 def _has_commits_in_wal(path: Path) -> bool:
+    return _size_of(f"{path}-wal") > 0
+
+
+def _size_of(path: str) -> int:
     try:
-        return Path(f"{path}-wal").stat().st_size > 0
+        return os.stat(path).st_size  # noqa: PTH116 — each write asks, and Path takes twice as long
     except FileNotFoundError:
-        return False
+        return 0
 
 
 def _fail_if_file_changes(engine: Engine, path: Path) -> None:

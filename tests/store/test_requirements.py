@@ -94,13 +94,16 @@ def test_only_a_committed_event_adds_its_requirement(store, location, monkeypatc
 
 @pytest.mark.parametrize("count", [1, MIN_COPY_EVENTS])
 def test_an_append_notices_a_requirement_that_is_committed_during_its_transaction(postgres_store, count):
-    def catch_up():
-        with postgres_store.engine.begin() as other:
-            add_requirements(other, [Requirement(Release(99, 0, 0), "a novelty")])
-        return [EventBatch(drafts=drafts(count), at=1)]
+    log = EventLog(postgres_store, "default")
+
+    def append():
+        with log.locked_until_append():
+            with postgres_store.engine.begin() as other:
+                add_requirements(other, [Requirement(Release(99, 0, 0), "a novelty")])
+            log.append_all([EventBatch(drafts=drafts(count), at=1)])
 
     with pytest.raises(StoreUpgraded, match=r"needs ganger 99\.0\.0 or newer, since it has a novelty"):
-        EventLog(postgres_store, "default").append_all([], expected=7, catch_up=catch_up)
+        append()
     with postgres_store.engine.begin() as connection:
         assert connection.exec_driver_sql("SELECT count(*) FROM events").scalar() == 0
 

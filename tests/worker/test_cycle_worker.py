@@ -307,10 +307,9 @@ def test_relevant_concurrent_write_discards_decision_for_a_new_one(
     at = context(*busy())
     at.worker._step_simulated_components()
     made = meanwhile(lambda: happens(at))
-    before = at.state.position
-    assert at.worker.step()
-    assert at.attempts() == []  # the decision is thrown away, whole
-    assert at.state.position == before
+    assert at.worker.step() is (expected != "held")
+    assert all(each.snapshot > made[0].snapshot for each in at.attempts())  # the first is thrown away, whole
+    assert len(at.attempts()) == (expected != "held")
     at.worker.settle(at.clock)
     if expected == "held":
         assert len(made) == 1

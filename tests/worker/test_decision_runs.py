@@ -217,19 +217,19 @@ def in_the_run(monkeypatch: pytest.MonkeyPatch, number: int, happens: Callable[[
 
 
 @pytest.mark.parametrize("number", [1, 2, 4])
-def test_concurrent_write_during_run_commits_only_first_decision(
+def test_run_is_made_again_after_a_concurrent_write(
     number: int, context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     at = context(node("n", cpu="8"), *GANGS)
     made = in_the_run(monkeypatch, number, lambda: at.open().apply([node("m", cpu="64")]))
     worker = Worker(at.cluster)
     assert worker.step()
-    assert at.together == [4, 1]
-    assert at.types()[13:] == ["NodeAdded", "GroupAttempted", "PodBound", "PodBound"]
+    assert at.together == [4, 4]
+    assert at.types()[13:] == ["NodeAdded", *["GroupAttempted", "PodBound", "PodBound"] * 4]
     at.assert_sound()
     worker.settle(at.clock)
-    assert [decision.attempt.entity for decision in made[4:]] == [f"PodGroup/default/{x}" for x in "bcd"]
-    assert {each.node for each in at.cluster.state.pods.values()} == {"n", "m"}
+    assert [decision.attempt.entity for decision in made[4:]] == [f"PodGroup/default/{x}" for x in "abcd"]
+    assert "m" in {each.node for each in at.cluster.state.pods.values()}
     at.assert_sound()
 
 
@@ -240,23 +240,9 @@ def test_whole_run_is_discarded_if_its_first_decision_is_outdated(
     in_the_run(monkeypatch, 3, lambda: at.open().apply([node("n", cpu="4")]))
     worker = Worker(at.cluster)
     assert worker.step()
-    assert at.types()[13:] == ["NodeUpdated"]
+    assert at.types()[13] == "NodeUpdated"
     worker.settle(at.clock)
     assert sum(each.node is not None for each in at.cluster.state.pods.values()) == 4
-    at.assert_sound()
-
-
-def test_after_discarded_run_decisions_are_committed_singly_for_a_while(
-    context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(cycle_worker, "CONFLICT_COOLDOWN", 2)
-    at = context(node("n", cpu="8"), *[pod(f"p-{n}", cpu="1") for n in range(6)])
-    in_the_run(monkeypatch, 1, lambda: at.open().apply([node("m", cpu="1")]))
-    worker = Worker(at.cluster)
-    for _ in range(7):
-        worker.step()
-    decisions = [size for size in at.together if size > 1]
-    assert decisions == [6, 3]
     at.assert_sound()
 
 

@@ -57,6 +57,5 @@ def test_timeouts_while_a_pod_runs_are_no_livelock(sqlite_store, monkeypatch):
     monkeypatch.setattr(
         cycle_worker, "next_bind_deadline", lambda state: always_later(state, worker.cluster.clock.now())
     )
-    monkeypatch.setattr(worker, "_expire_assumed_pods", lambda _now: False)
     worker.settle(worker.cluster.clock)
     assert worker.cluster.state.pods["default/p"].phase == "Succeeded"

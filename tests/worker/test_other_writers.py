@@ -1,0 +1,122 @@
+"""The worker and the requests of one process make progress, however fast another process writes."""
+
+from itertools import count
+
+import pytest
+from sqlalchemy import event
+
+from ganger.domain.errors import PositionConflict
+from ganger.store.errors import StoreUnavailable
+from ganger.worker import atomic_commit, cycle_worker
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Limits, Worker
+from support.objects.build import VIRTUAL_START_US, group, node, pod
+
+
+def open_cluster(store):
+    return Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
+
+
+def gang(name):
+    return [group(name, 2), *[pod(f"{name}-{n}", cpu="1", group=name) for n in range(2)]]
+
+
+def overtake_always(cluster, other):
+    """Let `other` change the node before each append of `cluster`, unless it would have to wait for it."""
+    append_all, cpus = cluster.log.append_all, count(100)
+
+    def overtaken(*arguments, **options):
+        if cluster.log._held is None:
+            other.apply([node("n", cpu=str(next(cpus)))])
+        return append_all(*arguments, **options)
+
+    cluster.log.append_all = overtaken
+
+
+@pytest.mark.parametrize("gangs", ["a", "abc"])
+def test_gangs_are_bound_and_started_although_another_process_is_always_faster(store, gangs, monkeypatch):
+    monkeypatch.setattr(atomic_commit, "LOCKED_WRITES", 1)
+    cluster = open_cluster(store)
+    cluster.apply([node("n"), *[each for name in gangs for each in gang(name)]])
+    overtake_always(cluster, open_cluster(store))
+    worker = Worker(cluster)
+
+    assert [worker.step() for _ in range(3)] == [True, True, False]
+    assert {each.phase for each in cluster.state.pods.values()} == {"Running"}
+
+
+def test_the_log_is_locked_first_only_while_another_process_writes(store, monkeypatch):
+    monkeypatch.setattr(atomic_commit, "LOCKED_WRITES", 2)
+    cluster, other, was_locked = open_cluster(store), open_cluster(store), []
+
+    def write():
+        was_locked.append(cluster.log._held is not None)
+        if len(was_locked) == 1:
+            other.apply([node("n")])
+            raise PositionConflict("default", expected=0, head=1)
+
+    for _ in range(3):
+        cluster.write_in_turn(write)
+
+    assert was_locked == [False, True, True, False]
+
+
+def test_a_kubelet_that_always_has_work_leaves_the_scheduler_its_turn(sqlite_store):
+    cluster = open_cluster(sqlite_store)
+    cluster.apply([node("n", cpu="8"), *gang("a")])
+    worker = Worker(cluster, limits=Limits(seconds=0))
+    for number in range(2):
+        cluster.apply([pod(f"bound-{number}", node="n")])
+        worker.step()
+
+    assert cluster.state.pods["default/a-0"].node == "n"
+
+
+def end_connection_of_lock(store):
+    with store.engine.begin() as connection:
+        connection.exec_driver_sql(
+            "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity"
+            " WHERE datname = current_database() AND backend_xid IS NOT NULL"
+        )
+
+
+def test_a_decision_that_outlasts_the_lock_is_committed_without_it(postgres_store, monkeypatch):
+    cluster, other = open_cluster(postgres_store), open_cluster(postgres_store)
+    cluster.apply([node("n", cpu="8"), *gang("a"), *gang("b")])
+    decide, names = cycle_worker.decide, count()
+
+    def decide_slowly(state, now):
+        end_connection_of_lock(postgres_store)
+        other.apply([node(f"small-{next(names)}", cpu="1m")])
+        return decide(state, now)
+
+    monkeypatch.setattr(cycle_worker, "decide", decide_slowly)
+
+    assert Worker(cluster).step()
+    assert cluster.state.pods["default/a-0"].node == "n"
+
+
+@pytest.mark.parametrize("statement", range(1, 9))
+def test_a_connection_that_is_lost_under_the_lock_is_an_outage_or_does_no_harm(postgres_store, statement):
+    other = open_cluster(postgres_store)
+    other.apply([pod("p")])
+    cluster = open_cluster(postgres_store)
+    overtake_always(cluster, other)
+    cluster.apply([pod("first")])
+    other.apply([pod("q")])
+    statements = count(1)
+
+    def cut(connection, *_):
+        held = cluster.log._held
+        if held is not None and connection is held.connection and next(statements) == statement:
+            end_connection_of_lock(postgres_store)
+
+    event.listen(postgres_store.engine, "before_cursor_execute", cut)
+    changed = [pod(name, labels={"changed": "yes"}) for name in "pq"]
+    try:
+        cluster.apply(changed)
+    except StoreUnavailable:
+        cluster.apply(changed)
+
+    assert [each.change for each in open_cluster(postgres_store).apply(changed)] == ["unchanged"] * 2
