@@ -7,7 +7,7 @@ import pytest
 
 from support.objects.build import node, pod
 from support.running.api_world import PODS
-from support.soak import kills, outages, pauses, poison, starve
+from support.soak import kills, mixed, outages, pauses, poison, starve
 from support.soak.acknowledged import Acknowledged
 from support.soak.clients import watching, writing
 from support.soak.harness import Harness
@@ -61,6 +61,15 @@ def test_malformed_requests_do_not_disrupt_concurrent_writers(harness: Harness) 
         poison.send_bodies(harness, server, rounds(poison.TYPES[:2], full=poison.TYPES))
         poison.send_objects(harness, server, rounds(15, full=50))
     assert harness.figures.broken == acknowledged.defects == []
+
+
+def test_gangs_are_bound_while_two_servers_are_busy(harness: Harness) -> None:
+    with (
+        harness.database() as store,
+        mixed.serving_full_cluster(harness, store, 2, nodes=30, waiting=2) as load,
+    ):
+        load.measure(100, with_readers=True)
+    assert harness.figures.broken == []
 
 
 def test_health_probes_are_answered_during_expensive_queries(harness: Harness) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from support.soak.acknowledged import Change
-from support.soak.log_check import WrongLog, lost_changes, read_events, wrong_decisions
+from support.soak.log_check import WrongLog, lost_changes, overcommitted_nodes, read_events, wrong_decisions
 
 Payload = dict[str, Any]
 
@@ -100,3 +100,26 @@ def test_acknowledged_change_is_reported_lost_only_if_missing_from_log(change: C
     deleted = [("PodDeleted", {"group": "default/g", "key": "default/a", "uid": "u1"})]
     events = read_events(export([*STARTED, deleted]))
     assert list(lost_changes(events, [change])) == ([] if kept else [change])
+
+
+@pytest.mark.parametrize(
+    ("between", "is_overcommitted"),
+    [
+        pytest.param([], True, id="both run"),
+        pytest.param(
+            [("PodUpdated", {"key": "default/a", "status": {"phase": "Running"}})], True, id="running"
+        ),
+        pytest.param(
+            [("PodUpdated", {"key": "default/a", "status": {"phase": "Failed"}})], False, id="ended"
+        ),
+        pytest.param([("PodDeleted", {"key": "default/a"})], False, id="deleted"),
+    ],
+)
+def test_overcommitted_nodes_counts_the_pods_that_have_not_ended(between, is_overcommitted):
+    node = ("NodeAdded", {"key": "n", "object": {"status": {"allocatable": {"cpu": "2"}}}})
+    containers = [{"resources": {"requests": {"cpu": "1500m"}}}]
+    pods = [added("Pod", name, name, containers=containers) for name in "ab"]
+    events = read_events(export([[node], pods, [bound("a", "a")], between, [bound("b", "b")]]))
+
+    expected = [f"n is overcommitted at position {len(events)}"] if is_overcommitted else []
+    assert list(overcommitted_nodes(events)) == expected

@@ -28,6 +28,7 @@ SCENARIOS = (
     "clocks",
     "twins",
     "load",
+    "mixed",
     "poison",
     "starve",
     "clusters",

@@ -16,7 +16,7 @@ from ganger.testing.manifests import Manifest, group, pod
 from support.commands.serving import TIMEOUT_S, Server
 from support.soak.acknowledged import Acknowledged, Change
 
-_UNAVAILABLE: Final = (429, 503)
+TRY_AGAIN: Final = (429, 503)
 _PATCH: Final = {"Content-Type": "application/merge-patch+json"}
 _RETRY_S: Final = 0.05
 
@@ -107,7 +107,7 @@ class Writer:
         noted.latency_s = max(noted.latency_s, time.monotonic() - began)
         if reply.is_success:
             return dict(reply.json())
-        if reply.status_code not in _UNAVAILABLE:
+        if reply.status_code not in TRY_AGAIN:
             noted.defects.append(f"{method} {path}: {reply.status_code} {reply.text}")
         raise Unanswered
 

@@ -20,14 +20,16 @@ from support.commands.serving import GANGER, Server, serving
 from support.soak.acknowledged import Acknowledged, Change
 from support.soak.clients import groups_path, pods_path
 from support.soak.figures import Figures
-from support.soak.log_check import WrongLog, lost_changes, read_events, wrong_decisions
+from support.soak.log_check import WrongLog, lost_changes, overcommitted_nodes, read_events, wrong_decisions
 from support.stores.postgres import Postgres
 
 PATIENCE_S: Final = 60
 """How long is waited for what should take seconds, before it counts as never."""
 
+NODES: Final = 30
+CPUS_PER_NODE: Final = 16
+
 _MEASURE_S: Final = 0.5
-_NODES: Final = 30
 _MADE: Final = (201, 409)  # 409: it was made by a request that had no answer
 
 
@@ -77,7 +79,7 @@ class Harness:
             yield self._with_nodes(location)
 
     def _with_nodes(self, store: str) -> str:
-        self.apply(store, [node(f"n{number}", cpu="16") for number in range(_NODES)])
+        self.apply(store, [node(f"n{number}", cpu=str(CPUS_PER_NODE)) for number in range(NODES)])
         return store
 
     def apply(self, store: str, manifests: Sequence[Manifest]) -> None:
@@ -194,7 +196,7 @@ class Harness:
         for change in lost_changes(events, acknowledged):
             self.figures.lost += 1
             self.figures.check(False, f"acknowledged, and not in the log: {change}")
-        for fault in wrong_decisions(events):
+        for fault in (*wrong_decisions(events), *overcommitted_nodes(events)):
             self.figures.check(False, fault)
         replay = self.command(store, "replay")
         told = replay.stdout.decode()

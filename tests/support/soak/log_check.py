@@ -5,7 +5,7 @@ Nothing of ganger is used here, so that a defect cannot hide behind itself.
 
 import hashlib
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -88,3 +88,36 @@ def _partial_gangs(
     for group in sorted(groups - {None}):
         if len(bound[group]) < minimum.get(group, 0):
             yield f"{group} runs with {len(bound[group])} of {minimum[group]} Pods at {last['position']}"
+
+
+def overcommitted_nodes(events: Sequence[Event]) -> Iterator[str]:
+    """Yield a message for each binding after which the Pods of a node request more cpu than it has."""
+    allocatable: dict[str, int] = {}
+    requested: dict[str, int] = {}  # by Pod
+    node_of: dict[str, str] = {}  # of the Pods that have not ended
+    used: Counter[str] = Counter()
+    for event in events:
+        payload = event["payload"]
+        match event["type"]:
+            case "NodeAdded":
+                allocatable[payload["key"]] = _millicores(payload["object"]["status"]["allocatable"])
+            case "PodAdded":
+                resources = [each.get("resources", {}) for each in payload["object"]["spec"]["containers"]]
+                requested[payload["key"]] = sum(_millicores(each.get("requests", {})) for each in resources)
+            case "PodBound":
+                node = node_of[payload["pod"]] = payload["node"]
+                used[node] += requested[payload["pod"]]
+                if used[node] > allocatable[node]:
+                    yield f"{node} is overcommitted at position {event['position']}"
+            case "PodUpdated" | "PodDeleted" if _ends_pod(event) and payload["key"] in node_of:
+                used[node_of.pop(payload["key"])] -= requested[payload["key"]]
+
+
+def _ends_pod(event: Event) -> bool:
+    phase = event["payload"].get("status", {}).get("phase")
+    return event["type"] == "PodDeleted" or phase in ("Succeeded", "Failed")
+
+
+def _millicores(resources: Mapping[str, str]) -> int:
+    cpu = str(resources.get("cpu", "0"))
+    return int(cpu.removesuffix("m")) if cpu.endswith("m") else 1000 * int(cpu)
