@@ -55,6 +55,10 @@ class RequestEntityTooLarge(Refused):
     reason = "RequestEntityTooLarge"
 
 
+class RequestHeaderFieldsTooLarge(Refused):
+    reason = "RequestHeaderFieldsTooLarge"
+
+
 class UnsupportedMediaType(Refused):
     reason = "UnsupportedMediaType"
 

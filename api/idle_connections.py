@@ -6,9 +6,10 @@ request could use up all the connections that a process may have.
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Final, Protocol
+from functools import partial
+from typing import Any, Final, Protocol, cast
 
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+from ganger.api.header_limit import HeaderLimitedConnection
 
 REQUEST_TIMEOUT_S: Final = 10.0
 """Seconds in which the headers of a request must arrive, and after them each `MIN_BODY_BYTES` bytes of its
@@ -50,7 +51,7 @@ class IdleConnections:
         self._oldest_first.pop(connection, None)
 
 
-class TimeLimitedConnection(HttpToolsProtocol):
+class TimeLimitedConnection(HeaderLimitedConnection):
     """uvicorn's HTTP connection, closed if the client does not send the rest of a request in time."""
 
     def __init__(self, *, idle: IdleConnections, later: CallLater | None = None, **given: Any) -> None:
@@ -112,3 +113,8 @@ class TimeLimitedConnection(HttpToolsProtocol):
         host = self.url.partition(b"://")[2].partition(b"/")[0]
         if not self.url.startswith(b"/") and (b"host", host) not in self.headers:
             self.headers.append((b"host", host))
+
+
+def limited_http_protocol() -> type[asyncio.Protocol]:
+    """Return the `http` setting of one uvicorn server, with the limits on time, headers and connections."""
+    return cast(type[asyncio.Protocol], partial(TimeLimitedConnection, idle=IdleConnections()))

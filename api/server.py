@@ -9,7 +9,7 @@ import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, nullcontext, suppress
 from functools import partial
-from typing import Final, NamedTuple, cast
+from typing import Final, NamedTuple
 
 import uvicorn
 import uvloop
@@ -19,7 +19,7 @@ from ganger.api.app import Application, create_app
 from ganger.api.auth.policy_setup import access_policy_from_options, check_tls, require_auth_if_exposed
 from ganger.api.auth.server_options import AccessOptions, ServerOptions
 from ganger.api.clusters import Clusters
-from ganger.api.idle_connections import IdleConnections, TimeLimitedConnection
+from ganger.api.idle_connections import limited_http_protocol
 from ganger.api.listening import listener_url, open_listener
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
@@ -160,7 +160,7 @@ class _Server(uvicorn.Server):
                 create_app(clusters, options.allowed_hosts, endpoint.policy, endpoint.title),
                 ssl_certfile=options.tls_cert,
                 ssl_keyfile=options.tls_key,
-                http=cast(type[asyncio.Protocol], partial(TimeLimitedConnection, idle=IdleConnections())),
+                http=limited_http_protocol(),
                 log_config=None,
                 access_log=False,
                 proxy_headers=False,

@@ -16,6 +16,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from ganger.api.errors import ServiceUnavailable
+from ganger.api.idle_connections import limited_http_protocol
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics import DamageMetrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
@@ -82,6 +83,7 @@ def serve_in_thread(app: Starlette, listener: socket.socket) -> Iterator[None]:
     """Serve `app` in a thread for as long as the context lasts."""
     config = uvicorn.Config(
         app,
+        http=limited_http_protocol(),
         log_config=None,
         access_log=False,
         lifespan="off",

@@ -22,6 +22,7 @@ _HTTP_CODES = {
     "UnsupportedMediaType": 415,
     "Invalid": 422,
     "TooManyRequests": 429,
+    "RequestHeaderFieldsTooLarge": 431,
     "InternalError": 500,
     "ServiceUnavailable": 503,
 }

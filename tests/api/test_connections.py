@@ -1,6 +1,7 @@
 """Half a request is not waited for, and idle connections are bounded, by timers that the test lets run."""
 
 import asyncio
+import re
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
@@ -9,6 +10,7 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
+from ganger.api.header_limit import MAX_HEADER_BYTES
 from ganger.api.idle_connections import (
     MIN_BODY_BYTES,
     REQUEST_TIMEOUT_S,
@@ -197,3 +199,57 @@ def test_differing_host_in_absolute_url_is_added_as_a_host_header(target: bytes,
         return clients.hosts
 
     assert asyncio.run(play()) == hosts
+
+
+CHUNKED = b"POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n"
+TOO_LONG = b"a" * 2 * MAX_HEADER_BYTES
+
+
+def send_in_pieces(request: bytes, piece_bytes: int = 1 << 30) -> tuple[list[bytes], bool]:
+    """Return the codes of the answers to `request`, and whether the connection is closed after a while."""
+
+    async def play() -> tuple[list[bytes], bool]:
+        clients = Clients()
+        clients.answer.set()
+        connection, wire = clients.connect()
+        for start in range(0, len(request), piece_bytes):
+            connection.data_received(request[start : start + piece_bytes])
+            await settled()
+        await clients.pass_time()
+        await clients.pass_time()
+        return re.findall(rb"HTTP/1\.1 (\d+)", wire.written), wire.closed
+
+    return asyncio.run(play())
+
+
+@pytest.mark.parametrize("piece_bytes", [1000, 1 << 30])
+@pytest.mark.parametrize(
+    "sent",
+    [
+        pytest.param(HEAD + b"a: b\r\n" * MAX_HEADER_BYTES + b"\r\n", id="many headers"),
+        pytest.param(HEAD + b"a: " + TOO_LONG, id="one header without an end"),
+        pytest.param(b"GET /" + TOO_LONG, id="the request line"),
+        pytest.param(b"\r\n" * MAX_HEADER_BYTES, id="empty lines"),
+        pytest.param(CHUNKED + b"0\r\na: " + TOO_LONG + b"\r\n\r\n", id="trailers"),
+        pytest.param(CHUNKED + b"1;" + TOO_LONG, id="the extension of a chunk"),
+    ],
+)
+def test_headers_beyond_the_limit_get_431(sent: bytes, piece_bytes: int) -> None:
+    assert send_in_pieces(sent, piece_bytes) == ([b"431"], True)
+
+
+@pytest.mark.parametrize(("excess", "code"), [(0, b"200"), (1, b"431")])
+def test_the_limit_on_headers_is_exact(excess: int, code: bytes) -> None:
+    sent = (HEAD + b"a: ").ljust(MAX_HEADER_BYTES - 4 + excess, b"a") + b"\r\n\r\n"
+    assert send_in_pieces(sent)[0] == [code]
+
+
+def test_bodies_and_earlier_requests_do_not_count_as_headers() -> None:
+    head = HEAD + b"a: " + b"a" * (MAX_HEADER_BYTES // 2) + b"\r\nContent-Length: %d\r\n\r\n" % len(TOO_LONG)
+    assert send_in_pieces((head + TOO_LONG) * 3, 50_000)[0] == [b"200"] * 3
+
+
+def test_431_is_not_sent_as_the_answer_to_an_earlier_request() -> None:
+    codes, is_closed = send_in_pieces(HEAD + b"\r\nGET /" + TOO_LONG)
+    assert codes[:1] != [b"431"]
+    assert is_closed
