@@ -2,10 +2,11 @@
 
 import asyncio
 import json
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import Any
+from functools import partial
+from typing import Any, TypeVar
 
 import msgspec
 from fastapi import Request
@@ -18,11 +19,13 @@ from ganger.domain.admission.documents import parse_json_value, read_documents
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 
+Parsed = TypeVar("Parsed")
+
 MAX_BODY_BYTES = 3 * 1024 * 1024
 """The same limit as in Kubernetes' API server."""
 
-_INLINE_JSON_BYTES = 64 * 1024
-"""Bytes of JSON below which reading is faster than a change of thread."""
+SMALL_BODY_BYTES = 64 * 1024
+"""Bytes of JSON below which reading and admission are too short to make other requests wait."""
 
 MAX_YAML_VALUES = 50_000
 """Most values of a body in YAML, which takes fifty times as long to read as JSON."""
@@ -51,9 +54,19 @@ async def parse_body_object(request: Request) -> dict[str, Any] | None:
             return read_protobuf(body)
     if media_type not in MEDIA_TYPES:
         raise media_type_error(MEDIA_TYPES, f" (got {media_type or 'no Content-Type'})")
-    if media_type == _JSON and len(body) < _INLINE_JSON_BYTES:
+    if media_type == _JSON and len(body) < SMALL_BODY_BYTES:
         return _decode_body(body, media_type)
-    return await asyncio.get_running_loop().run_in_executor(_READERS, _decode_body, body, media_type)
+    return await read_in_thread(partial(_decode_body, body, media_type))
+
+
+async def read_in_thread(read: Callable[[], Parsed]) -> Parsed:
+    """Call `read`, which parses a large or slow body, without making the event loop wait."""
+    return await asyncio.get_running_loop().run_in_executor(_READERS, read)
+
+
+def json_size(value: Any) -> int:
+    """Return the bytes that `value` has as compact JSON."""
+    return len(msgspec.json.encode(value))
 
 
 async def read_manifest(request: Request, kind: Kind, api_version: str) -> dict[str, Any]:

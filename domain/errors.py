@@ -84,7 +84,7 @@ class Conflict(Refused):
 
 
 class Invalid(Refused):
-    """The object fails validation. `causes` lists all field errors."""
+    """The object fails validation. `causes` lists the field errors."""
 
     reason = "Invalid"
 

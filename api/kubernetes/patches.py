@@ -5,6 +5,7 @@ Sources: RFC 6902 (JSON patch), RFC 7386 (merge patch); k8s.io/apiserver, endpoi
 
 import json
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
@@ -12,7 +13,14 @@ from fastapi import Request
 from jsonpatch import JsonPatch, JsonPatchException
 from jsonpointer import JsonPointer, JsonPointerException
 
-from ganger.api.bodies import MAX_BODY_BYTES, media_type_error, media_type_of, read_body
+from ganger.api.bodies import (
+    MAX_BODY_BYTES,
+    SMALL_BODY_BYTES,
+    media_type_error,
+    media_type_of,
+    read_body,
+    read_in_thread,
+)
 from ganger.api.errors import RequestEntityTooLarge
 from ganger.api.kubernetes.strategic_merge import merge_rules_of, strategic_merge
 from ganger.domain.admission.documents import parse_json_value
@@ -52,8 +60,12 @@ async def read_patch(request: Request, kind: Kind) -> Patch:
     if media_type not in PATCH_TYPES:
         raise media_type_error(PATCH_TYPES, _NO_APPLY if media_type in _APPLY else "")
     body = await read_body(request)
-    change = _parse_patch(parse_json_value(body, "error decoding patch"), media_type, kind)
-    return Patch(body.decode("utf-8-sig"), change)
+
+    def parse() -> Patch:
+        change = _parse_patch(parse_json_value(body, "error decoding patch"), media_type, kind)
+        return Patch(body.decode("utf-8-sig"), change)
+
+    return parse() if len(body) < SMALL_BODY_BYTES else await read_in_thread(parse)
 
 
 def _parse_patch(patch: Any, media_type: str, kind: Kind) -> Change:
@@ -88,25 +100,25 @@ def _parse_json_patch(patch: Any) -> Change:
             f"The allowed maximum operations in a JSON patch is {MAX_OPERATIONS}, got {len(patch)}"
         )
     try:
-        operations = [JsonPatch([operation]) for operation in patch]
+        JsonPatch(patch)
     except (JsonPatchException, JsonPointerException) as error:
         raise BadRequest(f"error decoding patch: {error}") from error
-    return lambda current: _apply_json_patch(current, operations)
+    return lambda current: _apply_json_patch(current, patch)
 
 
-def _apply_json_patch(current: dict[str, Any], operations: list[JsonPatch]) -> Any:
+def _apply_json_patch(current: dict[str, Any], operations: list[dict[str, Any]]) -> Any:
     patched: Any = current
     copied = 0
     try:
-        for index, operation in enumerate(operations):
-            (step,) = operation.patch
+        for index, step in enumerate(operations):
             if step["op"] == "copy" and isinstance(
                 step.get("from"), str
             ):  # other faults are found when it is applied
                 copied += _estimate_json_size(JsonPointer(step["from"]).resolve(patched))
                 if copied > MAX_BODY_BYTES:
                     raise _patch_failed_error(f"its copies have more than {MAX_BODY_BYTES} bytes")
-            patched = operation.apply(patched, in_place=index > 0)
+            # A later operation can change the value that this one adds, and a patch can be applied twice.
+            patched = JsonPatch([deepcopy(step)]).apply(patched, in_place=index > 0)
     except (JsonPatchException, JsonPointerException) as error:
         raise _patch_failed_error(str(error)) from error
     if is_too_deep(patched):

@@ -4,6 +4,7 @@ All other lists are replaced as a whole, such as tolerations, taints and templat
 k8s.io/apimachinery, util/strategicpatch; the struct tags patchStrategy and patchMergeKey of k8s.io/api 1.37.
 """
 
+from collections import Counter, deque
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias
@@ -27,6 +28,10 @@ _DIRECTIVE: Final = "$patch"
 _RETAIN_KEYS: Final = "$retainKeys"
 _ORDER: Final = "$setElementOrder/"
 _DELETE: Final = "$deleteFromPrimitiveList/"
+_BAD_RETAIN_KEYS: Final = "invalid patch format of retainKeys"
+
+MAX_SAME_KEY: Final = 20
+"""Most items with one merge key in a list of a patch. Each of them copies the merged item."""
 
 
 @dataclass(frozen=True)
@@ -149,9 +154,12 @@ def _apply_retain_keys(current: Mapping[str, Any], patch: Mapping[str, Any]) -> 
     if _RETAIN_KEYS not in patch:
         return current
     keys = patch[_RETAIN_KEYS]
-    if not isinstance(keys, list) or any(name not in keys for name in patch if not name.startswith("$")):
-        raise BadRequest("invalid patch format of retainKeys")
-    return {name: value for name, value in current.items() if name in keys}
+    if not isinstance(keys, list):
+        raise BadRequest(_BAD_RETAIN_KEYS)
+    retained = {name for name in keys if isinstance(name, str)}
+    if any(name not in retained for name in patch if not name.startswith("$")):
+        raise BadRequest(_BAD_RETAIN_KEYS)
+    return {name: value for name, value in current.items() if name in retained}
 
 
 def _patched_value(current: Any, value: Any, rule: MergeRule) -> Any:
@@ -164,7 +172,7 @@ def _patch_list_with_directives(
     name: str, current: list[Any], patch: Mapping[str, Any], rule: MergeRule
 ) -> Any:
     """Apply the deletions, merges and element order that `patch` has for the list field `name`."""
-    gone = _require_scalar_list(patch.get(_DELETE + name, []), "invalid patch format of primitive list")
+    gone = set(_require_scalar_list(patch.get(_DELETE + name, []), "invalid patch format of primitive list"))
     merged: Any = [item for item in current if isinstance(item, Mapping | list) or item not in gone]
     if name in patch:
         merged = _merged_list(merged, patch[name], rule)
@@ -188,7 +196,7 @@ def _merged_list(current: list[Any], value: Any, rule: MergeRule) -> Any:
 
 def _merge_items_by_key(current: list[Any], items: list[Any], rule: MergeRule) -> list[Any]:
     changes = []
-    gone = []
+    gone = set()
     replaced = False
     for item in items:
         if not isinstance(item, Mapping):
@@ -197,7 +205,7 @@ def _merge_items_by_key(current: list[Any], items: list[Any], rule: MergeRule) -
             case None:
                 changes.append(item)
             case "delete":
-                gone.append(_require_merge_key(item, rule))
+                gone.add(_require_merge_key(item, rule))
             case "replace":
                 replaced = True
             case other:
@@ -206,8 +214,15 @@ def _merge_items_by_key(current: list[Any], items: list[Any], rule: MergeRule) -
         return [_without_directives(item) for item in changes]
     merged = [item for item in current if _merge_key_or_none(item, rule) not in gone]
     places = _first_index_by_key(_merge_key_or_none(item, rule) for item in merged)
+    counts: Counter[Hashable] = Counter()
     for item in changes:
-        place = places.setdefault(_require_merge_key(item, rule), len(merged))
+        identity = _require_merge_key(item, rule)
+        counts[identity] += 1
+        if counts[identity] > MAX_SAME_KEY:
+            raise BadRequest(
+                f"a list of the patch has more than {MAX_SAME_KEY} items with {rule.key} {identity}"
+            )
+        place = places.setdefault(identity, len(merged))
         if place == len(merged):
             merged.append(_without_directives(item))
         else:
@@ -225,15 +240,15 @@ def _apply_element_order(
     """
     wanted = _first_index_by_key(_require_merge_key(item, rule) for item in order)
     was = _first_index_by_key(_merge_key_or_none(item, rule) for item in before)
-    listed = [item for item in merged if _merge_key_or_none(item, rule) in wanted]
-    listed.sort(key=lambda item: wanted[_merge_key_or_none(item, rule)])
-    others = [item for item in merged if _merge_key_or_none(item, rule) not in wanted]
+    named = [item for item in merged if _merge_key_or_none(item, rule) in wanted]
+    listed = deque(sorted(named, key=lambda item: wanted[_merge_key_or_none(item, rule)]))
+    others = deque(item for item in merged if _merge_key_or_none(item, rule) not in wanted)
     result = []
     while listed and others:
         place, other = (was.get(_merge_key_or_none(each[0], rule)) for each in (listed, others))
         first = place is not None and other is not None and place < other
-        result.append((listed if first else others).pop(0))
-    return result + listed + others
+        result.append((listed if first else others).popleft())
+    return [*result, *listed, *others]
 
 
 def _first_index_by_key(identities: Iterable[Hashable]) -> dict[Hashable, int]:

@@ -3,7 +3,7 @@
 Source: k8s.io/apiserver, endpoints/handlers, create and patch.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -51,8 +51,10 @@ class FieldValidation:
         wanted = tuple(text for text in outcome.warnings if not text.startswith(UNKNOWN_FIELD))
         return replace(outcome, warnings=wanted)
 
-    def _strict_decoding_error(self, unknown: Iterable[str]) -> Refused:
-        listed = ", ".join(f'{UNKNOWN_FIELD}"{path}"' for path in unknown)
+    def _strict_decoding_error(self, unknown: Sequence[str]) -> Refused:
+        listed = ", ".join(f'{UNKNOWN_FIELD}"{path}"' for path in unknown[: faults.MAX_ERRORS])
+        if len(unknown) > faults.MAX_ERRORS:
+            listed += f", and {len(unknown) - faults.MAX_ERRORS:,} more"
         message = f"strict decoding error: {listed}"
         if self.patch is None:
             kind = self.resource.kind.name

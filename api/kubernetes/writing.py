@@ -2,13 +2,14 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final, TypeVar
 
 import msgspec
 from fastapi.responses import Response
 
-from ganger.api.bodies import ensure_type_meta
+from ganger.api.bodies import SMALL_BODY_BYTES, ensure_type_meta, json_size
 from ganger.api.clusters import ServedCluster
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.listing import ListPage
@@ -18,11 +19,21 @@ from ganger.api.kubernetes.resource import Resource
 from ganger.api.kubernetes.unknown_fields import FieldValidation
 from ganger.api.replies import json_reply
 from ganger.api.url_parameters import MAX_INT64
+from ganger.domain.admission import admit
+from ganger.domain.admission.configuration.read import ParsedConfiguration, read_configuration
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import POD, Kind, conflict_error, not_found_error
-from ganger.worker.batch import Batch, ObjectRead, RequestOutcome
+from ganger.domain.log.envelope import canonical_json
+from ganger.worker.batch import Admission, Batch, ObjectRead, RequestOutcome, RequestView
+from ganger.worker.prepared_admission import PreparedAdmission
 from ganger.worker.requests import RequestReply
+
+Prepared = TypeVar("Prepared")
+
+_FOR_SMALL_BODIES: Final = ThreadPoolExecutor(2, "admission")
+_FOR_LARGE_BODIES: Final = ThreadPoolExecutor(1, "large-admission")
+"""Threads for admission before the cluster's lock. Large bodies wait only for each other."""
 
 
 class Preconditions(msgspec.Struct, frozen=True, rename="camel"):
@@ -125,10 +136,21 @@ async def create(
 ) -> Response:
     """Create an object, and respond with it and status 201. Raises a subclass of Refused."""
     resource = unknown.resource
-    unknown.reject_unknown_if_strict(manifest)
+
+    def prepare() -> Admission:
+        unknown.reject_unknown_if_strict(manifest)
+        batch = served.cluster.new_batch()
+        return PreparedAdmission(batch.admission_of_new_object(manifest, namespace=namespace), batch)
+
+    size = json_size(manifest)
+    if size < SMALL_BODY_BYTES:  # a change of thread would cost more than its admission
+        unknown.reject_unknown_if_strict(manifest)
+        prepared = None
+    else:
+        prepared = await _prepare_in_thread(prepare, size)
     answer = await _submit_request(
         served,
-        lambda batch: unknown.filter_warnings(batch.create(manifest, namespace=namespace)),
+        lambda batch: unknown.filter_warnings(batch.create(manifest, namespace=namespace, prepared=prepared)),
         about=_format_object_reference(resource, namespace, manifest_name(manifest)),
         dry_run=dry_run,
     )
@@ -142,14 +164,24 @@ async def replace(
     name: str,
     change: Change,
     *,
+    size: int,
     status: bool,
     dry_run: bool,
 ) -> Response:
-    """Update an object, or only its status, and respond with the result. Raises a subclass of Refused."""
+    """Update an object, or only its status, and respond with the result. Raises a subclass of Refused.
+
+    `size` is that of the request's body, in bytes.
+    """
     resource = unknown.resource
     replacing = ReplaceRequest(namespace, name, change, unknown, status=status)
+    prepared = await _prepare_in_thread(
+        lambda: PreparedAdmission(replacing, served.cluster.new_batch()), size
+    )
     answer = await _submit_request(
-        served, replacing, about=_format_object_reference(resource, namespace, name), dry_run=dry_run
+        served,
+        lambda batch: unknown.filter_warnings(batch.add_admitted_object(prepared(batch))),
+        about=_format_object_reference(resource, namespace, name),
+        dry_run=dry_run,
     )
     if answer.shown is None:  # it was deleted with its last finalizer
         return json_reply(resource.with_type_meta(replacing.manifest), warnings=answer.outcome.warnings)
@@ -207,8 +239,16 @@ async def replace_configuration(
     served: ServedCluster, document: dict[str, Any], *, dry_run: bool
 ) -> Response:
     """Replace the scheduler's configuration, and respond with the new one. Raises Invalid."""
+
+    def prepare() -> PreparedAdmission[ParsedConfiguration]:
+        return PreparedAdmission(lambda _: read_configuration(document), served.cluster.new_batch())
+
+    prepared = await _prepare_in_thread(prepare, json_size(document))
     answer = await _submit_request(
-        served, lambda batch: batch.configure(document), about=CONFIGURATION.name, dry_run=dry_run
+        served,
+        lambda batch: batch.set_configuration(prepared(batch)),
+        about=CONFIGURATION.name,
+        dry_run=dry_run,
     )
     return json_reply(answer.outcome.object, warnings=answer.outcome.warnings)
 
@@ -219,6 +259,11 @@ def is_dry_run(values: list[str] | None) -> bool:
         if value != "All":
             raise BadRequest(f'dryRun: Unsupported value: "{value}": supported values: "All"')
     return bool(values)
+
+
+async def _prepare_in_thread(prepare: Callable[[], Prepared], size: int) -> Prepared:
+    threads = _FOR_SMALL_BODIES if size < SMALL_BODY_BYTES else _FOR_LARGE_BODIES
+    return await asyncio.get_running_loop().run_in_executor(threads, prepare)
 
 
 async def _submit_request(
@@ -239,7 +284,7 @@ def _format_object_reference(resource: Resource, namespace: str | None, name: st
 
 
 class ReplaceRequest:
-    """A PUT or PATCH of one object or of its status. The function `change` computes the new object.
+    """The admission of a PUT or PATCH of an object or of its status. `change` computes the new object.
 
     Once it is admitted, `manifest` is the new object, and `version` the resourceVersion of the old one.
     """
@@ -256,10 +301,10 @@ class ReplaceRequest:
         self._unknown = unknown
         self._status = status
 
-    def __call__(self, batch: Batch) -> RequestOutcome:
+    def __call__(self, view: RequestView) -> admit.Admitted:
         kind = self._resource.kind
         key = kind.key_of(self._namespace, self._name)
-        current = batch.read(kind.name, key)
+        current = view.read(kind.name, key)
         if current is None:
             raise not_found_error(kind, self._name)
         changed = self._change(self._resource.with_type_meta(current.shown))
@@ -271,10 +316,10 @@ class ReplaceRequest:
             changed, None if self._unknown.patch is None else current.stored
         )
         manifest = _without_computed_status(changed, current)
-        replace = batch.replace_status if self._status else batch.replace
-        outcome = replace(manifest, namespace=self._namespace)
+        update = admit.update_status if self._status else admit.update
+        admitted = update(view, manifest, namespace=self._namespace)
         self.manifest, self.version = manifest, current.shown["metadata"].get("resourceVersion")
-        return self._unknown.filter_warnings(outcome)
+        return admitted
 
 
 def make_put_transform(manifest: dict[str, Any], name: str) -> Change:
@@ -324,5 +369,5 @@ def _drop_computed_status_items(value: Any, shown: Any, stored: Any) -> Any:
     """Remove from a list in the status the items that ganger adds on reading, but does not store."""
     if not isinstance(value, list) or not isinstance(shown, list):
         return value
-    ours = [item for item in shown if item not in (stored or ())]
-    return [item for item in value if item not in ours]
+    ours = set(map(canonical_json, shown)).difference(map(canonical_json, stored or ()))
+    return [item for item in value if canonical_json(item) not in ours]

@@ -1,11 +1,12 @@
 """Admission: turns a manifest into a complete object, or refuses it with Kubernetes' text.
 
 The order is that of the API server: decoding (BadRequest), defaults, priority admission (Forbidden),
-validation (Invalid, with all errors), conflicts (NotFound, AlreadyExists, Conflict). For an update, conflicts
+validation (Invalid, with its errors), conflicts (NotFound, AlreadyExists, Conflict). For an update, conflicts
 come before validation. The caller passes time and uid.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
 from typing import Any, Literal, Protocol
 
 import msgspec
@@ -17,7 +18,7 @@ from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, Ob
 from ganger.domain.admission.api_types.structs import Struct, decode, unknown_field_paths
 from ganger.domain.admission.check_stored import validate_follower_pods_field
 from ganger.domain.admission.claims.other_writers import OtherObjects
-from ganger.domain.admission.faults import invalid_object_error
+from ganger.domain.admission.faults import faults_to_report, invalid_object_error
 from ganger.domain.admission.rules_by_kind import RULES, rules_in_version
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube import kinds
@@ -173,7 +174,7 @@ def _admit_decoded_create(
     _normalize_deletion_fields(decoded, None)
     metadata.generation = 1 if kind is kinds.POD else None
     rules.admit(world.priority_classes(), decoded)
-    _raise_if_invalid(kind, metadata, [*rules.admit_among(world, decoded), *rules.faults(decoded)])
+    _raise_if_invalid(kind, metadata, chain(rules.admit_among(world, decoded), rules.faults(decoded)))
     there = world.get(kind.name, key)
     if there is not None:
         terminating = there["metadata"].get("deletionTimestamp") is not None
@@ -332,9 +333,9 @@ def _drop_status(made: Any) -> None:
         made.status = None
 
 
-def _raise_if_invalid(kind: Kind, metadata: ObjectMeta, faults: list[FieldError]) -> None:
-    if faults:
-        raise invalid_object_error(kind, metadata.name or "", faults)
+def _raise_if_invalid(kind: Kind, metadata: ObjectMeta, faults: Iterable[FieldError]) -> None:
+    if reported := faults_to_report(faults):
+        raise invalid_object_error(kind, metadata.name or "", reported)
 
 
 def _field_warnings(kind: Kind, decoded: Struct, complete: Mapping[str, Any]) -> tuple[str, ...]:

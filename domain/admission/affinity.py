@@ -1,6 +1,6 @@
 """Validates affinity and topology spread constraints. Source: Kubernetes 1.37, pkg/apis/core/validation."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import (
@@ -27,62 +27,55 @@ _NODE_POLICIES = ("Honor", "Ignore")
 _MAX_WEIGHT = 100
 
 
-def affinity_faults(path: str, affinity: Affinity) -> list[FieldError]:
-    errors: list[FieldError] = []
+def affinity_faults(path: str, affinity: Affinity) -> Iterator[FieldError]:
     if affinity.node_affinity is not None:
-        errors += _node_affinity_faults(f"{path}.nodeAffinity", affinity.node_affinity)
+        yield from _node_affinity_faults(f"{path}.nodeAffinity", affinity.node_affinity)
     if affinity.pod_affinity is not None:
-        errors += _pod_affinity_faults(f"{path}.podAffinity", affinity.pod_affinity)
+        yield from _pod_affinity_faults(f"{path}.podAffinity", affinity.pod_affinity)
     if affinity.pod_anti_affinity is not None:
-        errors += _pod_affinity_faults(f"{path}.podAntiAffinity", affinity.pod_anti_affinity)
-    return errors
+        yield from _pod_affinity_faults(f"{path}.podAntiAffinity", affinity.pod_anti_affinity)
 
 
 def topology_spread_faults(
     path: str, constraints: Sequence[TopologySpreadConstraint] | None
-) -> list[FieldError]:
-    errors: list[FieldError] = []
+) -> Iterator[FieldError]:
     seen: set[tuple[str, str]] = set()
     for index, constraint in enumerate(constraints or ()):
         at = f"{path}[{index}]"
         if (constraint.max_skew or 0) <= 0:
-            errors.append(
-                faults.invalid(f"{at}.maxSkew", constraint.max_skew or 0, "must be greater than zero")
-            )
-        errors += _topology_key_faults(at, constraint.topology_key)
+            yield faults.invalid(f"{at}.maxSkew", constraint.max_skew or 0, "must be greater than zero")
+        yield from _topology_key_faults(at, constraint.topology_key)
         when = constraint.when_unsatisfiable or ""
         if when not in _WHEN_UNSATISFIABLE:
-            errors.append(faults.not_supported(f"{at}.whenUnsatisfiable", when, _WHEN_UNSATISFIABLE))
+            yield faults.not_supported(f"{at}.whenUnsatisfiable", when, _WHEN_UNSATISFIABLE)
         pair = (constraint.topology_key or "", when)
         if pair in seen:
-            errors.append(
-                faults.duplicate(f"{at}.{{topologyKey, whenUnsatisfiable}}", f"{{{pair[0]}, {pair[1]}}}")
-            )
+            yield faults.duplicate(f"{at}.{{topologyKey, whenUnsatisfiable}}", f"{{{pair[0]}, {pair[1]}}}")
         seen.add(pair)
-        errors += _min_domains_faults(at, constraint)
+        yield from _min_domains_faults(at, constraint)
         policies = {
             "nodeAffinityPolicy": constraint.node_affinity_policy,
             "nodeTaintsPolicy": constraint.node_taints_policy,
         }
         for field, policy in policies.items():
             if policy is not None and policy not in _NODE_POLICIES:
-                errors.append(faults.not_supported(f"{at}.{field}", policy, _NODE_POLICIES))
-        errors += _match_label_keys_faults(
+                yield faults.not_supported(f"{at}.{field}", policy, _NODE_POLICIES)
+        yield from _match_label_keys_faults(
             f"{at}.matchLabelKeys", constraint.match_label_keys, constraint.label_selector
         )
-        errors += label_selector_faults(f"{at}.labelSelector", constraint.label_selector)
-    return errors
+        yield from label_selector_faults(f"{at}.labelSelector", constraint.label_selector)
 
 
-def node_selector_faults(path: str, selector: NodeSelector) -> list[FieldError]:
+def node_selector_faults(path: str, selector: NodeSelector) -> Iterator[FieldError]:
     """Validate a required node selector, which needs at least one term."""
     at = f"{path}.nodeSelectorTerms"
     if not selector.node_selector_terms:
-        return [faults.required(at, "must have at least one node selector term")]
+        yield faults.required(at, "must have at least one node selector term")
+        return
     terms = enumerate(selector.node_selector_terms)
-    return [
+    yield from (
         fault for index, term in terms for fault in _node_term_faults(f"{at}[{index}]", term, required=True)
-    ]
+    )
 
 
 def _min_domains_faults(path: str, constraint: TopologySpreadConstraint) -> list[FieldError]:
@@ -98,34 +91,30 @@ def _min_domains_faults(path: str, constraint: TopologySpreadConstraint) -> list
     return errors
 
 
-def _node_affinity_faults(path: str, affinity: NodeAffinity) -> list[FieldError]:
-    errors: list[FieldError] = []
+def _node_affinity_faults(path: str, affinity: NodeAffinity) -> Iterator[FieldError]:
     required = affinity.required_during_scheduling_ignored_during_execution
     if required is not None:
-        errors += node_selector_faults(f"{path}.{REQUIRED}", required)
+        yield from node_selector_faults(f"{path}.{REQUIRED}", required)
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     for index, item in enumerate(preferred or ()):
         at = f"{path}.{PREFERRED}[{index}]"
-        errors += _weight_faults(at, item.weight)
+        yield from _weight_faults(at, item.weight)
         if item.preference is not None:
-            errors += _node_term_faults(f"{at}.preference", item.preference, required=False)
-    return errors
+            yield from _node_term_faults(f"{at}.preference", item.preference, required=False)
 
 
-def _node_term_faults(path: str, term: NodeSelectorTerm, *, required: bool) -> list[FieldError]:
+def _node_term_faults(path: str, term: NodeSelectorTerm, *, required: bool) -> Iterator[FieldError]:
     """Validate a node selector term. Label values are checked only in required terms."""
-    errors: list[FieldError] = []
     for index, requirement in enumerate(term.match_expressions or ()):
         at = f"{path}.matchExpressions[{index}]"
-        errors += _match_expression_faults(at, requirement)
+        yield from _match_expression_faults(at, requirement)
         for place, value in enumerate(requirement.values or () if required else ()):
-            errors += [
+            yield from [
                 faults.invalid(f"{at}.values[{place}]", value, text)
                 for text in names.label_value_errors(value)
             ]
     for index, requirement in enumerate(term.match_fields or ()):
-        errors += _match_field_faults(f"{path}.matchFields[{index}]", requirement)
-    return errors
+        yield from _match_field_faults(f"{path}.matchFields[{index}]", requirement)
 
 
 def _match_expression_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
@@ -140,68 +129,65 @@ def _match_expression_faults(path: str, requirement: NodeSelectorRequirement) ->
     return errors + [faults.invalid(f"{path}.key", key, text) for text in names.qualified_name_errors(key)]
 
 
-def _match_field_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
+def _match_field_faults(path: str, requirement: NodeSelectorRequirement) -> Iterator[FieldError]:
     operator, values = requirement.operator or "", requirement.values or []
-    errors: list[FieldError] = []
     if operator not in ("In", "NotIn"):
-        errors.append(faults.invalid(f"{path}.operator", operator, "not a valid selector operator"))
+        yield faults.invalid(f"{path}.operator", operator, "not a valid selector operator")
     elif len(values) != 1:
         text = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
-        errors.append(faults.required(f"{path}.values", text))
+        yield faults.required(f"{path}.values", text)
     if requirement.key != "metadata.name":
-        errors.append(faults.invalid(f"{path}.key", requirement.key or "", "not a valid field selector key"))
-        return errors
+        yield faults.invalid(f"{path}.key", requirement.key or "", "not a valid field selector key")
+        return
     for index, value in enumerate(values):
-        errors += [
+        yield from [
             faults.invalid(f"{path}.values[{index}]", value, text) for text in names.subdomain_errors(value)
         ]
-    return errors
 
 
-def _pod_affinity_faults(path: str, affinity: PodAffinity | PodAntiAffinity) -> list[FieldError]:
-    errors: list[FieldError] = []
+def _pod_affinity_faults(path: str, affinity: PodAffinity | PodAntiAffinity) -> Iterator[FieldError]:
     required = affinity.required_during_scheduling_ignored_during_execution
     for index, term in enumerate(required or ()):
-        errors += _pod_affinity_term_faults(f"{path}.{REQUIRED}[{index}]", term)
+        yield from _pod_affinity_term_faults(f"{path}.{REQUIRED}[{index}]", term)
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     for index, item in enumerate(preferred or ()):
         at = f"{path}.{PREFERRED}[{index}]"
-        errors += _weight_faults(at, item.weight)
-        errors += _pod_affinity_term_faults(
+        yield from _weight_faults(at, item.weight)
+        yield from _pod_affinity_term_faults(
             f"{at}.podAffinityTerm", item.pod_affinity_term or PodAffinityTerm()
         )
-    return errors
 
 
-def _pod_affinity_term_faults(path: str, term: PodAffinityTerm) -> list[FieldError]:
-    errors = label_selector_faults(f"{path}.labelSelector", term.label_selector)
-    errors += label_selector_faults(f"{path}.namespaceSelector", term.namespace_selector)
+def _pod_affinity_term_faults(path: str, term: PodAffinityTerm) -> Iterator[FieldError]:
+    yield from label_selector_faults(f"{path}.labelSelector", term.label_selector)
+    yield from label_selector_faults(f"{path}.namespaceSelector", term.namespace_selector)
     for name in term.namespaces or ():
-        errors += [faults.invalid(f"{path}.namespace", name, text) for text in names.dns_label_errors(name)]
-    errors += _topology_key_faults(path, term.topology_key)
+        yield from [faults.invalid(f"{path}.namespace", name, text) for text in names.dns_label_errors(name)]
+    yield from _topology_key_faults(path, term.topology_key)
     alike, unlike = term.match_label_keys or [], term.mismatch_label_keys or []
-    errors += _match_label_keys_faults(f"{path}.matchLabelKeys", alike, term.label_selector)
-    errors += _match_label_keys_faults(f"{path}.mismatchLabelKeys", unlike, term.label_selector)
+    yield from _match_label_keys_faults(f"{path}.matchLabelKeys", alike, term.label_selector)
+    yield from _match_label_keys_faults(f"{path}.mismatchLabelKeys", unlike, term.label_selector)
+    in_both = set(alike).intersection(unlike)
     for index, key in enumerate(alike):
-        if key in unlike:
+        if key in in_both:
             text = "exists in both matchLabelKeys and mismatchLabelKeys"
-            errors.append(faults.invalid(f"{path}.matchLabelKeys[{index}]", key, text))
-    return errors
+            yield faults.invalid(f"{path}.matchLabelKeys[{index}]", key, text)
 
 
 def _match_label_keys_faults(
     path: str, keys: Sequence[str] | None, selector: LabelSelector | None
-) -> list[FieldError]:
+) -> Iterator[FieldError]:
     """Validate `matchLabelKeys` or `mismatchLabelKeys`, which need a `selector` beside them."""
     if not keys:
-        return []
+        return
     if selector is None:
-        return [faults.forbidden(path, "must not be specified when labelSelector is not set")]
-    return [
+        yield faults.forbidden(path, "must not be specified when labelSelector is not set")
+        return
+    yield from (
         faults.invalid(f"{path}[{index}]", key, text)
         for index, key in enumerate(keys)
         for text in names.qualified_name_errors(key)
-    ]
+    )
 
 
 def _topology_key_faults(path: str, key: str | None) -> list[FieldError]:

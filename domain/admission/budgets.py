@@ -1,6 +1,7 @@
 """Validates PodDisruptionBudgets. Source: Kubernetes 1.37, pkg/apis/policy/validation."""
 
 import re
+from collections.abc import Iterator
 
 from ganger.domain.admission import faults
 from ganger.domain.admission.api_types import meta
@@ -11,19 +12,18 @@ _EVICTION_POLICIES = ("AlwaysAllow", "IfHealthyBudget")
 _PERCENT = "[0-9]+%"
 
 
-def budget_faults(budget: PodDisruptionBudget) -> list[FieldError]:
+def budget_faults(budget: PodDisruptionBudget) -> Iterator[FieldError]:
     spec = budget.spec or PodDisruptionBudgetSpec()
-    errors: list[FieldError] = []
     if spec.min_available is not None and spec.max_unavailable is not None:
         text = "minAvailable and maxUnavailable cannot be both set"
-        errors.append(faults.invalid("spec", spec.dump(), text))
+        yield faults.invalid("spec", spec.dump(), text)
     for field, amount in (("minAvailable", spec.min_available), ("maxUnavailable", spec.max_unavailable)):
         if amount is not None:
-            errors += int_or_percent_faults(f"spec.{field}", amount)
-    errors += meta.label_selector_faults("spec.selector", spec.selector)
+            yield from int_or_percent_faults(f"spec.{field}", amount)
+    yield from meta.label_selector_faults("spec.selector", spec.selector)
     policy = spec.unhealthy_pod_eviction_policy
     if policy is not None and policy not in _EVICTION_POLICIES:
-        errors.append(faults.not_supported("spec.unhealthyPodEvictionPolicy", policy, _EVICTION_POLICIES))
+        yield faults.not_supported("spec.unhealthyPodEvictionPolicy", policy, _EVICTION_POLICIES)
     status = budget.status
     if status is not None:
         for field, count in (
@@ -33,8 +33,7 @@ def budget_faults(budget: PodDisruptionBudget) -> list[FieldError]:
             ("expectedPods", status.expected_pods),
         ):
             if count is not None and count < 0:
-                errors.append(faults.below_minimum(f"status.{field}", count, 0))
-    return errors
+                yield faults.below_minimum(f"status.{field}", count, 0)
 
 
 def int_or_percent_faults(path: str, amount: int | str) -> list[FieldError]:

@@ -13,6 +13,9 @@ from ganger.domain.kube.kinds import Kind
 MAX_ERRORS: Final = 1000
 """The most field errors that one Invalid error lists."""
 
+MAX_ERROR_CHARS: Final = 1 << 20
+"""The length of text after which no further error is listed. Many errors can repeat one long value."""
+
 MUST_BE_IMMUTABLE = "field is immutable"
 CANNOT_BE_SET = "field cannot be set once created"
 CANNOT_BE_CLEARED = "field cannot be cleared once set"
@@ -82,14 +85,26 @@ def exactly_one_faults(path: str, set_members: Sequence[str], members: Sequence[
     return []
 
 
+def faults_to_report(faults: Iterable[FieldError]) -> list[FieldError]:
+    """Return the first errors, within `MAX_ERRORS` and `MAX_ERROR_CHARS`, and a note if there are more.
+
+    The others are not taken from `faults`. So a validator that walks a list of the manifest is a generator.
+    """
+    reported: list[FieldError] = []
+    chars = 0
+    for fault in faults:
+        if len(reported) == MAX_ERRORS or chars > MAX_ERROR_CHARS:
+            reported.append(
+                FieldError(fault.reason, "this and any further errors are not listed", fault.field)
+            )
+            break
+        reported.append(fault)
+        chars += len(fault.field) + len(fault.message)
+    return reported
+
+
 def invalid_object_error(kind: Kind, name: str, faults: Sequence[FieldError]) -> Invalid:
-    """Return the Invalid error that lists `faults` (at least one), up to `MAX_ERRORS` of them."""
-    if len(faults) > MAX_ERRORS:
-        left_out = f"this and {len(faults) - MAX_ERRORS - 1:,} more errors are not listed"
-        faults = [
-            *faults[:MAX_ERRORS],
-            FieldError(faults[MAX_ERRORS].reason, left_out, faults[MAX_ERRORS].field),
-        ]
+    """Return the Invalid error that lists `faults`, which has at least one."""
     text = f'{kind.qualified_name} "{name}" is invalid: {format_error_list(faults)}'
     return Invalid(text, name=name, group=kind.group, kind=kind.name, causes=faults)
 

@@ -4,7 +4,7 @@ The errors are in the order of the fields in the API's structs. Source: Kubernet
 validation of scheduling.k8s.io (KEP-4671, KEP-6012).
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ganger.domain.admission import faults, names
@@ -67,51 +67,51 @@ def add_protection_finalizer(group: PodGroup) -> None:
         group.meta.finalizers = [*finalizers, PROTECTION_FINALIZER]
 
 
-def group_faults(group: PodGroup, version: ClusterVersion) -> list[FieldError]:
+def group_faults(group: PodGroup, version: ClusterVersion) -> Iterator[FieldError]:
     spec = group.ensured_spec
-    errors = meta.meta_faults(POD_GROUP, group.meta)
+    yield from meta.meta_faults(POD_GROUP, group.meta)
     if spec.parent_composite_pod_group_name is not None and spec.workload_ref is None:
         text = "must be set when parentCompositePodGroupName is set"
-        errors.append(faults.required("spec.workloadRef", text))
-    errors += _parent_name_faults(spec.parent_composite_pod_group_name)
+        yield faults.required("spec.workloadRef", text)
+    yield from _parent_name_faults(spec.parent_composite_pod_group_name)
     if spec.workload_ref is not None:
-        errors += _workload_ref_faults("spec.workloadRef", spec.workload_ref)
-    errors += scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
-    errors += topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
-    errors += resource_claim_faults("spec.resourceClaims", spec.resource_claims)
-    return errors + _disruption_and_priority_faults(spec, version)
+        yield from _workload_ref_faults("spec.workloadRef", spec.workload_ref)
+    yield from scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
+    yield from topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
+    yield from resource_claim_faults("spec.resourceClaims", spec.resource_claims)
+    yield from _disruption_and_priority_faults(spec, version)
 
 
-def composite_faults(group: CompositePodGroup, version: ClusterVersion) -> list[FieldError]:
+def composite_faults(group: CompositePodGroup, version: ClusterVersion) -> Iterator[FieldError]:
     spec = group.ensured_spec
-    errors = meta.meta_faults(COMPOSITE_POD_GROUP, group.meta)
-    errors += _parent_name_faults(spec.parent_composite_pod_group_name)
+    yield from meta.meta_faults(COMPOSITE_POD_GROUP, group.meta)
+    yield from _parent_name_faults(spec.parent_composite_pod_group_name)
     if spec.workload_ref is None:
-        errors.append(faults.required("spec.workloadRef"))
+        yield faults.required("spec.workloadRef")
     else:
-        errors += _workload_ref_faults("spec.workloadRef", spec.workload_ref)
-    errors += scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
-    errors += topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
-    return errors + _disruption_and_priority_faults(spec, version)
+        yield from _workload_ref_faults("spec.workloadRef", spec.workload_ref)
+    yield from scheduling_policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
+    yield from topology_constraint_faults("spec.schedulingConstraints", spec.scheduling_constraints)
+    yield from _disruption_and_priority_faults(spec, version)
 
 
 def group_update_faults(
     group: PodGroup | CompositePodGroup, old: PodGroup | CompositePodGroup
-) -> list[FieldError]:
+) -> Iterator[FieldError]:
     """All errors in an update of `old` to `group`, if only the minimum of a gang may change."""
     new, before = group.ensured_spec, old.ensured_spec
-    found = meta.meta_update_faults(group.meta, old.meta)
-    found += immutable_faults("spec", new, before, ("parent_composite_pod_group_name", "workload_ref"))
-    found += policy_update_faults("spec.schedulingPolicy", new.scheduling_policy, before.scheduling_policy)
-    return found + immutable_faults("spec", new, before, IMMUTABLE_AFTER_POLICY)
+    yield from meta.meta_update_faults(group.meta, old.meta)
+    yield from immutable_faults("spec", new, before, ("parent_composite_pod_group_name", "workload_ref"))
+    yield from policy_update_faults("spec.schedulingPolicy", new.scheduling_policy, before.scheduling_policy)
+    yield from immutable_faults("spec", new, before, IMMUTABLE_AFTER_POLICY)
 
 
-def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) -> list[FieldError]:
+def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) -> Iterator[FieldError]:
     """Validate a CompositePodGroup update before Kubernetes 1.38: its whole spec is immutable."""
     new, before = group.ensured_spec, old.ensured_spec
-    found = meta.meta_update_faults(group.meta, old.meta)
+    yield from meta.meta_update_faults(group.meta, old.meta)
     fields = ("parent_composite_pod_group_name", "workload_ref", "scheduling_policy")
-    return found + immutable_faults("spec", new, before, (*fields, *IMMUTABLE_AFTER_POLICY))
+    yield from immutable_faults("spec", new, before, (*fields, *IMMUTABLE_AFTER_POLICY))
 
 
 def immutable_faults(path: str, new: Any, old: Any, fields: Sequence[str]) -> list[FieldError]:
@@ -172,7 +172,7 @@ def topology_constraint_faults(path: str, constraints: Constraints | None) -> li
 def resource_claim_faults(path: str, claims: Sequence[PodGroupResourceClaim] | None) -> list[FieldError]:
     if len(claims or ()) > _MAX_CLAIMS:
         return [faults.too_many(path, len(claims or ()), _MAX_CLAIMS)]
-    errors = duplicate_name_faults(path, claims or ())
+    errors = list(duplicate_name_faults(path, claims or ()))
     for index, claim in enumerate(claims or ()):
         at = f"{path}[{index}]"
         sources = {
@@ -190,14 +190,12 @@ def resource_claim_faults(path: str, claims: Sequence[PodGroupResourceClaim] | N
     return errors
 
 
-def duplicate_name_faults(path: str, items: Sequence[Named]) -> list[FieldError]:
-    errors: list[FieldError] = []
+def duplicate_name_faults(path: str, items: Sequence[Named]) -> Iterator[FieldError]:
     seen: set[str | None] = set()
     for index, item in enumerate(items):
         if item.name in seen:
-            errors.append(faults.duplicate(f"{path}[{index}]", item.dump()))
+            yield faults.duplicate(f"{path}[{index}]", item.dump())
         seen.add(item.name)
-    return errors
 
 
 def disruption_mode_faults(path: str, mode: DisruptionMode | None) -> list[FieldError]:

@@ -5,8 +5,8 @@ util/validation.
 """
 
 import re
-from collections.abc import Mapping
-from functools import lru_cache
+from collections.abc import Callable, Iterator, Mapping
+from functools import lru_cache, wraps
 
 from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
@@ -47,25 +47,38 @@ _MAX_ANNOTATIONS = 256 * 1024
 
 _CACHE_SIZE = 4096
 
+_NameCheck = Callable[[str], tuple[str, ...]]
 
-@lru_cache(maxsize=_CACHE_SIZE)
+
+def cache_for_short_names(check: _NameCheck) -> _NameCheck:
+    """Cache the results of `check`, except for long texts, which would keep refused requests in memory."""
+    cached = lru_cache(maxsize=_CACHE_SIZE)(check)
+
+    @wraps(check)
+    def check_name(value: str) -> tuple[str, ...]:
+        return cached(value) if len(value) <= _MAX_SUBDOMAIN else check(value)
+
+    return check_name
+
+
+@cache_for_short_names
 def subdomain_errors(value: str) -> tuple[str, ...]:
     """Return the errors if `value` is not a DNS subdomain, the format of most object names."""
     return _length_and_regex_errors(value, _SUBDOMAIN, NOT_A_SUBDOMAIN, _MAX_SUBDOMAIN)
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_for_short_names
 def dns_label_errors(value: str) -> tuple[str, ...]:
     """Return the errors if `value` is not a DNS label, the format of container and namespace names."""
     return _length_and_regex_errors(value, _LABEL, NOT_A_LABEL, _MAX_LABEL)
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_for_short_names
 def label_value_errors(value: str) -> tuple[str, ...]:
     return _length_and_regex_errors(value, _VALUE, NOT_A_VALUE, _MAX_LABEL)
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_for_short_names
 def qualified_name_errors(value: str) -> tuple[str, ...]:
     """Validate a qualified name, such as a label key: a name, optionally after a domain and a slash."""
     prefix, slash, name = value.rpartition("/")
@@ -84,7 +97,7 @@ def qualified_name_errors(value: str) -> tuple[str, ...]:
     return tuple(texts)
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_for_short_names
 def path_segment_errors(value: str) -> tuple[str, ...]:
     """Validate a name that must be usable as part of a URL path."""
     if value in (".", ".."):
@@ -92,25 +105,21 @@ def path_segment_errors(value: str) -> tuple[str, ...]:
     return tuple(f"may not contain '{mark}'" for mark in "/%" if mark in value)
 
 
-def labels_faults(path: str, labels: Mapping[str, str] | None) -> list[FieldError]:
+def labels_faults(path: str, labels: Mapping[str, str] | None) -> Iterator[FieldError]:
     """The errors in labels, or in a node selector, at `path`."""
-    found = []
     for key, value in sorted((labels or {}).items()):
-        found += [faults.invalid(path, key, text) for text in qualified_name_errors(key)]
-        found += [faults.invalid(path, value, text) for text in label_value_errors(value)]
-    return found
+        yield from [faults.invalid(path, key, text) for text in qualified_name_errors(key)]
+        yield from [faults.invalid(path, value, text) for text in label_value_errors(value)]
 
 
-def annotations_faults(path: str, annotations: Mapping[str, str] | None) -> list[FieldError]:
+def annotations_faults(path: str, annotations: Mapping[str, str] | None) -> Iterator[FieldError]:
     """The errors in annotations. Keys are checked in lower case, and the total size is limited."""
-    errors = []
     size = 0
     for key, value in sorted((annotations or {}).items()):
-        errors += [faults.invalid(path, key, text) for text in qualified_name_errors(key.lower())]
+        yield from [faults.invalid(path, key, text) for text in qualified_name_errors(key.lower())]
         size += len(key.encode()) + len(value.encode())
     if size > _MAX_ANNOTATIONS:
-        errors.append(faults.too_long(path, _MAX_ANNOTATIONS))
-    return errors
+        yield faults.too_long(path, _MAX_ANNOTATIONS)
 
 
 def _length_and_regex_errors(value: str, pattern: str, text: str, longest: int) -> tuple[str, ...]:

@@ -3,6 +3,8 @@
 Source: Kubernetes 1.37, pkg/apis/core/v1/defaults.go and pkg/apis/core/validation.
 """
 
+from collections.abc import Iterator
+
 from ganger.domain.admission import names, resources
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import Namespace, Node, NodeStatus
@@ -19,18 +21,17 @@ def set_defaults(node: Node) -> None:
         node.status.allocatable = dict(node.status.capacity or {})
 
 
-def namespace_faults(namespace: Namespace) -> list[FieldError]:
+def namespace_faults(namespace: Namespace) -> Iterator[FieldError]:
     return meta.meta_faults(NAMESPACE, namespace.meta, names.dns_label_errors)
 
 
-def namespace_update_faults(namespace: Namespace, old: Namespace) -> list[FieldError]:
+def namespace_update_faults(namespace: Namespace, old: Namespace) -> Iterator[FieldError]:
     return meta.meta_update_faults(namespace.meta, old.meta)
 
 
-def node_faults(node: Node) -> list[FieldError]:
+def node_faults(node: Node) -> Iterator[FieldError]:
     # The API server reports taints below metadata, since they once were an annotation.
-    found = taint_faults("metadata.taints", (node.spec.taints if node.spec else None) or ())
+    yield from taint_faults("metadata.taints", (node.spec.taints if node.spec else None) or ())
     if node.status is not None:
-        found += resources.node_quantity_faults("status.capacity", node.status.capacity)
-        found += resources.node_quantity_faults("status.allocatable", node.status.allocatable)
-    return found
+        yield from resources.node_quantity_faults("status.capacity", node.status.capacity)
+        yield from resources.node_quantity_faults("status.allocatable", node.status.allocatable)

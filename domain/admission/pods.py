@@ -3,7 +3,7 @@
 Source: Kubernetes 1.37, pkg/apis/core/v1/defaults.go and pkg/apis/core/validation.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ganger.domain.admission import faults, names, resources
@@ -84,26 +84,22 @@ def set_defaults(pod: Pod) -> None:
         pod.status.phase = "Pending"
 
 
-def pod_faults(pod: Pod) -> list[FieldError]:
+def pod_faults(pod: Pod) -> Faults:
     spec = pod.ensured_spec
-    errors = meta.meta_faults(POD, pod.meta)
-    errors += _spec_faults(spec)
+    yield from meta.meta_faults(POD, pod.meta)
+    yield from _spec_faults(spec)
     if spec.node_name and spec.scheduling_gates:
-        errors.append(
-            faults.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared")
-        )
-    return errors + (_workload_ref_faults(spec) or _scheduling_group_faults(spec))
+        yield faults.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared")
+    yield from (_workload_ref_faults(spec) or _scheduling_group_faults(spec))
 
 
 def _all_containers(spec: PodSpec) -> list[Container]:
     return [*(spec.init_containers or ()), *(spec.containers or ())]
 
 
-def containers_with_paths(spec: PodSpec) -> list[tuple[str, Container]]:
-    return [
-        *((f"spec.containers[{index}]", item) for index, item in enumerate(spec.containers or ())),
-        *((f"spec.initContainers[{index}]", item) for index, item in enumerate(spec.init_containers or ())),
-    ]
+def containers_with_paths(spec: PodSpec) -> Iterator[tuple[str, Container]]:
+    yield from items_with_paths("spec.containers", spec.containers)
+    yield from items_with_paths("spec.initContainers", spec.init_containers)
 
 
 def _default_requests_to_limits(required: ResourceRequirements | None) -> None:
@@ -137,86 +133,82 @@ def _default_pod_level_requests(spec: PodSpec) -> None:
         spec.resources.requests = {**defaults, **(spec.resources.requests or {})}
 
 
-def _spec_faults(spec: PodSpec) -> list[FieldError]:
-    errors = [*_pod_volume_faults(spec), *_pod_resource_claim_faults(spec), *_containers_faults(spec)]
+def _spec_faults(spec: PodSpec) -> Faults:
+    yield from _pod_volume_faults(spec)
+    yield from _pod_resource_claim_faults(spec)
+    yield from _containers_faults(spec)
     if spec.resources is not None:
-        errors += resources.pod_level_faults("spec.resources", spec.resources)
+        yield from resources.pod_level_faults("spec.resources", spec.resources)
     if spec.restart_policy not in _RESTART_POLICIES:
-        errors.append(
-            faults.not_supported("spec.restartPolicy", spec.restart_policy or "", _RESTART_POLICIES)
-        )
-    errors += names.labels_faults("spec.nodeSelector", spec.node_selector)
+        yield faults.not_supported("spec.restartPolicy", spec.restart_policy or "", _RESTART_POLICIES)
+    yield from names.labels_faults("spec.nodeSelector", spec.node_selector)
     if spec.affinity is not None:
-        errors += affinity_faults("spec.affinity", spec.affinity)
-    errors += _scheduling_gate_faults(spec)
-    errors += topology_spread_faults("spec.topologySpreadConstraints", spec.topology_spread_constraints)
+        yield from affinity_faults("spec.affinity", spec.affinity)
+    yield from _scheduling_gate_faults(spec)
+    yield from topology_spread_faults("spec.topologySpreadConstraints", spec.topology_spread_constraints)
     if spec.node_name:
-        errors += [
+        yield from [
             faults.invalid("spec.nodeName", spec.node_name, text)
             for text in names.subdomain_errors(spec.node_name)
         ]
     deadline = spec.active_deadline_seconds
     if deadline is not None and not 1 <= deadline <= MAX_INT32:
-        errors.append(faults.out_of_range("spec.activeDeadlineSeconds", deadline, 1, MAX_INT32))
+        yield faults.out_of_range("spec.activeDeadlineSeconds", deadline, 1, MAX_INT32)
     for index, toleration in enumerate(spec.tolerations or ()):
-        errors += toleration_faults(f"spec.tolerations[{index}]", toleration)
+        yield from toleration_faults(f"spec.tolerations[{index}]", toleration)
     if spec.priority_class_name:
-        errors += [
+        yield from [
             faults.invalid("spec.priorityClassName", spec.priority_class_name, text)
             for text in names.subdomain_errors(spec.priority_class_name)
         ]
     if spec.preemption_policy is not None and spec.preemption_policy not in PREEMPTION_POLICIES:
-        errors.append(
-            faults.not_supported("spec.preemptionPolicy", spec.preemption_policy, PREEMPTION_POLICIES)
-        )
+        yield faults.not_supported("spec.preemptionPolicy", spec.preemption_policy, PREEMPTION_POLICIES)
     if spec.overhead:
         overhead = ResourceRequirements(limits=spec.overhead)
-        errors += resources.requirements_faults("spec.overhead", overhead)
-    return errors
+        yield from resources.requirements_faults("spec.overhead", overhead)
 
 
-def _containers_faults(spec: PodSpec) -> list[FieldError]:
-    errors: list[FieldError] = []
+def _containers_faults(spec: PodSpec) -> Faults:
     if not spec.containers:
-        errors.append(faults.required("spec.containers"))
+        yield faults.required("spec.containers")
     taken: set[str] = set()
     host_ports: set[tuple[str, str, int]] = set()
+    pod_claims = {claim.name for claim in spec.resource_claims or () if claim.name}
     for path, container in containers_with_paths(spec):
-        errors += _container_faults(path, container, taken)
+        yield from _container_faults(path, container, taken)
         if container.resources is not None and container.resources.claims:
-            errors += _container_claim_faults(f"{path}.resources.claims", container.resources.claims, spec)
+            yield from _container_claim_faults(
+                f"{path}.resources.claims", container.resources.claims, pod_claims
+            )
         for index, port in enumerate(container.ports or ()):
-            errors += _port_faults(f"{path}.ports[{index}]", port, host_network=bool(spec.host_network))
+            yield from _port_faults(f"{path}.ports[{index}]", port, host_network=bool(spec.host_network))
             if port.host_port and path.startswith("spec.containers"):
                 key = (port.protocol or "", port.host_ip or "", port.host_port)
                 if key in host_ports:
                     shown = "/".join(str(part) for part in key)
-                    errors.append(faults.duplicate(f"{path}.ports[{index}].hostPort", shown))
+                    yield faults.duplicate(f"{path}.ports[{index}].hostPort", shown)
                 host_ports.add(key)
-    return errors
 
 
-def _container_faults(path: str, container: Container, taken: set[str]) -> list[FieldError]:
+def _container_faults(path: str, container: Container, taken: set[str]) -> Faults:
     """Validate one container, and add its name to the set `taken`, which detects duplicate names."""
-    errors: list[FieldError] = []
     name = container.name or ""
     if not name:
-        errors.append(faults.required(f"{path}.name"))
+        yield faults.required(f"{path}.name")
     else:
-        errors += [faults.invalid(f"{path}.name", name, text) for text in names.dns_label_errors(name)]
+        yield from [faults.invalid(f"{path}.name", name, text) for text in names.dns_label_errors(name)]
         if name in taken:
-            errors.append(faults.duplicate(f"{path}.name", name))
+            yield faults.duplicate(f"{path}.name", name)
         taken.add(name)
     image = container.image or ""
     if not image:
-        errors.append(faults.required(f"{path}.image"))
+        yield faults.required(f"{path}.image")
     elif image != image.strip():
-        errors.append(faults.invalid(f"{path}.image", image, "must not have leading or trailing whitespace"))
+        yield faults.invalid(f"{path}.image", image, "must not have leading or trailing whitespace")
     if container.resources is not None:
-        errors += resources.requirements_faults(
+        yield from resources.requirements_faults(
             f"{path}.resources", container.resources, resources.LIMIT_ONLY_RESOURCES
         )
-    return errors
 
 
 def _port_faults(path: str, port: ContainerPort, *, host_network: bool) -> list[FieldError]:
@@ -240,16 +232,14 @@ def _port_faults(path: str, port: ContainerPort, *, host_network: bool) -> list[
     return errors
 
 
-def _scheduling_gate_faults(spec: PodSpec) -> list[FieldError]:
-    errors: list[FieldError] = []
+def _scheduling_gate_faults(spec: PodSpec) -> Faults:
     seen: set[str] = set()
     for index, gate in enumerate(spec.scheduling_gates or ()):
         path, name = f"spec.schedulingGates[{index}]", gate.name or ""
-        errors += [faults.invalid(path, name, text) for text in names.qualified_name_errors(name)]
+        yield from [faults.invalid(path, name, text) for text in names.qualified_name_errors(name)]
         if name in seen:
-            errors.append(faults.duplicate(path, name))
+            yield faults.duplicate(path, name)
         seen.add(name)
-    return errors
 
 
 def _workload_ref_faults(spec: PodSpec) -> list[FieldError]:
@@ -282,37 +272,36 @@ def _scheduling_group_faults(spec: PodSpec) -> list[FieldError]:
 # Source: Kubernetes 1.37, pkg/apis/core/validation, ValidatePodUpdate.
 
 
-def pod_update_faults(pod: Pod, old: Pod) -> list[FieldError]:
+def pod_update_faults(pod: Pod, old: Pod) -> Faults:
     """Validate an update of the Pod `old` to `pod`, whose defaults are already set."""
     new, before = pod.ensured_spec, old.ensured_spec
-    errors = meta.meta_update_faults(pod.meta, old.meta)
-    errors += _added_gate_faults(new, before)
+    yield from meta.meta_update_faults(pod.meta, old.meta)
+    yield from _added_gate_faults(new, before)
     for field in ("containers", "init_containers"):
         if len(getattr(new, field) or ()) != len(getattr(before, field) or ()):
             path = "spec.containers" if field == "containers" else "spec.initContainers"
-            errors.append(faults.forbidden(path, "pod updates may not add or remove containers"))
-            return errors
+            yield faults.forbidden(path, "pod updates may not add or remove containers")
+            return
     for path, container in containers_with_paths(new):
         if not container.image:
-            errors.append(faults.required(f"{path}.image"))
-    errors += _deadline_update_faults(new.active_deadline_seconds, before.active_deadline_seconds)
-    errors += _toleration_update_faults(new.tolerations or [], before.tolerations or [])
-    errors += _node_selector_update_faults(new, before)
+            yield faults.required(f"{path}.image")
+    yield from _deadline_update_faults(new.active_deadline_seconds, before.active_deadline_seconds)
+    yield from _toleration_update_faults(new.tolerations or [], before.tolerations or [])
+    yield from _node_selector_update_faults(new, before)
     if _immutable_spec_values(new, before) != _immutable_spec_values(before, before):
-        errors.append(faults.forbidden("spec", IMMUTABLE_SPEC_MESSAGE))
-    return errors
+        yield faults.forbidden("spec", IMMUTABLE_SPEC_MESSAGE)
 
 
-def _added_gate_faults(new: PodSpec, old: PodSpec) -> list[FieldError]:
+def _added_gate_faults(new: PodSpec, old: PodSpec) -> Faults:
     old_gates = {gate.name for gate in old.scheduling_gates or ()}
-    return [
+    yield from (
         faults.forbidden(
             f"spec.schedulingGates[{index}].name",
             f"only deletion is allowed, but found new scheduling gate '{gate.name or ''}'",
         )
         for index, gate in enumerate(new.scheduling_gates or ())
         if gate.name not in old_gates
-    ]
+    )
 
 
 def _deadline_update_faults(new: int | None, old: int | None) -> list[FieldError]:
@@ -328,19 +317,15 @@ def _deadline_update_faults(new: int | None, old: int | None) -> list[FieldError
     return []
 
 
-def _toleration_update_faults(new: Sequence[Toleration], old: Sequence[Toleration]) -> list[FieldError]:
+def _toleration_update_faults(new: Sequence[Toleration], old: Sequence[Toleration]) -> Faults:
     """Return errors if an update removes a toleration or changes more than its tolerationSeconds."""
-    errors: list[FieldError] = []
-    kept = [_toleration_key_without_seconds(toleration) for toleration in new]
+    kept = {_toleration_key_without_seconds(toleration) for toleration in new}
     if any(_toleration_key_without_seconds(toleration) not in kept for toleration in old):
-        errors.append(
-            faults.forbidden(
-                "spec.tolerations", "existing toleration can not be modified except its tolerationSeconds"
-            )
+        yield faults.forbidden(
+            "spec.tolerations", "existing toleration can not be modified except its tolerationSeconds"
         )
     for index, toleration in enumerate(new):
-        errors += toleration_faults(f"spec.tolerations[{index}]", toleration)
-    return errors
+        yield from toleration_faults(f"spec.tolerations[{index}]", toleration)
 
 
 def _toleration_key_without_seconds(toleration: Toleration) -> tuple[str, str, str, str]:
@@ -352,15 +337,16 @@ def _toleration_key_without_seconds(toleration: Toleration) -> tuple[str, str, s
     )
 
 
-def _node_selector_update_faults(new: PodSpec, old: PodSpec) -> list[FieldError]:
+def _node_selector_update_faults(new: PodSpec, old: PodSpec) -> Faults:
     """Return errors if an update removes or changes a nodeSelector entry of a gated Pod."""
     if not old.scheduling_gates or new.node_selector == old.node_selector:
-        return []
+        return
     added = new.node_selector or {}
     if all(added.get(key) == value for key, value in (old.node_selector or {}).items()):
-        return names.labels_faults("spec.nodeSelector", added)
+        yield from names.labels_faults("spec.nodeSelector", added)
+        return
     text = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
-    return [faults.invalid("spec.nodeSelector", added, text)]
+    yield faults.invalid("spec.nodeSelector", added, text)
 
 
 def _immutable_spec_values(spec: PodSpec, old: PodSpec) -> dict[str, Any]:
@@ -412,14 +398,13 @@ def _pod_resource_claim_faults(spec: PodSpec) -> Faults:
     )
 
 
-def _container_claim_faults(path: str, used: Sequence[ResourceClaim], spec: PodSpec) -> Faults:
+def _container_claim_faults(path: str, used: Sequence[ResourceClaim], pod_claims: set[str]) -> Faults:
     """The errors in the claims that a container uses: they must be claims of its Pod."""
-    pod_claims = sorted({claim.name for claim in spec.resource_claims or () if claim.name})
     for at, claim in items_with_paths(path, used):
         if not claim.name:
             yield faults.required(at)
         elif claim.name not in pod_claims:
-            listed = f": {', '.join(pod_claims)}" if pod_claims else " which is empty"
+            listed = f": {', '.join(sorted(pod_claims))}" if pod_claims else " which is empty"
             yield faults.not_found(
                 at, claim.name, f"must be one of the names in pod.spec.resourceClaims{listed}"
             )

@@ -3,6 +3,8 @@
 Source: Kubernetes 1.37, pkg/apis/scheduling/validation and plugin/pkg/admission/priority.
 """
 
+from collections.abc import Iterator
+
 from ganger.domain.admission import faults
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.scheduling import PriorityClass
@@ -32,32 +34,30 @@ def reject_second_global_default(name: str, priority_class: PriorityClass, class
         raise faults.forbidden_error(PRIORITY_CLASS, name, text)
 
 
-def class_faults(priority_class: PriorityClass) -> list[FieldError]:
-    errors = meta.meta_faults(PRIORITY_CLASS, priority_class.meta)
+def class_faults(priority_class: PriorityClass) -> Iterator[FieldError]:
+    yield from meta.meta_faults(PRIORITY_CLASS, priority_class.meta)
     name, value = priority_class.meta.name or "", priority_class.value or 0
     if name.startswith(_SYSTEM_PREFIX):
         wrong = _describe_system_class_mismatch(name, priority_class)
         if wrong:
             reserved = "priority class names with 'system-' prefix are reserved for system use only. error"
-            errors.append(faults.forbidden("metadata.name", f"{reserved}: {wrong}"))
+            yield faults.forbidden("metadata.name", f"{reserved}: {wrong}")
     elif value > HIGHEST_USER_DEFINABLE:
         text = f"maximum allowed value of a user defined priority is {HIGHEST_USER_DEFINABLE}"
-        errors.append(faults.forbidden("value", text))
+        yield faults.forbidden("value", text)
     policy = priority_class.preemption_policy
     if policy not in PREEMPTION_POLICIES:
-        errors.append(faults.not_supported("preemptionPolicy", policy or "", PREEMPTION_POLICIES))
-    return errors
+        yield faults.not_supported("preemptionPolicy", policy or "", PREEMPTION_POLICIES)
 
 
-def class_update_faults(priority_class: PriorityClass, old: PriorityClass) -> list[FieldError]:
+def class_update_faults(priority_class: PriorityClass, old: PriorityClass) -> Iterator[FieldError]:
     """Validate a PriorityClass update: `value` and `preemptionPolicy` are immutable."""
-    found = meta.meta_update_faults(priority_class.meta, old.meta)
+    yield from meta.meta_update_faults(priority_class.meta, old.meta)
     if priority_class.value != old.value:
-        found.append(faults.forbidden("value", "may not be changed in an update."))
+        yield faults.forbidden("value", "may not be changed in an update.")
     policy = priority_class.preemption_policy
     if policy != old.preemption_policy:
-        found.append(faults.invalid("preemptionPolicy", policy, faults.MUST_BE_IMMUTABLE))
-    return found
+        yield faults.invalid("preemptionPolicy", policy, faults.MUST_BE_IMMUTABLE)
 
 
 def _describe_system_class_mismatch(name: str, priority_class: PriorityClass) -> str | None:

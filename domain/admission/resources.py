@@ -3,7 +3,7 @@
 Source: Kubernetes 1.37, pkg/apis/core/validation and pkg/apis/core/helper.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import lru_cache
 
 from ganger.domain.admission import faults, names
@@ -43,51 +43,47 @@ _STANDARD_RESOURCES = frozenset(
 
 def requirements_faults(
     path: str, required: ResourceRequirements, also_limits: Collection[str] = ()
-) -> list[FieldError]:
+) -> Iterator[FieldError]:
     """Validate a container's resource limits, then its requests, each sorted by resource name."""
     limits, requests = required.limits or {}, required.requests or {}
-    errors: list[FieldError] = []
     for name in sorted(limits):
         at = f"{path}.limits[{name}]"
-        errors += [] if name in also_limits else _resource_name_faults(at, name)
-        errors += _quantity_faults(at, name, limits[name])
+        if name not in also_limits:
+            yield from _resource_name_faults(at, name)
+        yield from _quantity_faults(at, name, limits[name])
     for name in sorted(requests):
         at = f"{path}.requests[{name}]"
-        errors += _resource_name_faults(at, name) + _quantity_faults(at, name, requests[name])
-        errors += _request_vs_limit_faults(path, name, requests[name], limits.get(name))
+        yield from _resource_name_faults(at, name)
+        yield from _quantity_faults(at, name, requests[name])
+        yield from _request_vs_limit_faults(path, name, requests[name], limits.get(name))
     if _requests_huge_pages_alone({*limits, *requests}):
-        errors.append(faults.forbidden(path, "HugePages require cpu or memory"))
-    return errors
+        yield faults.forbidden(path, "HugePages require cpu or memory")
 
 
-def pod_level_faults(path: str, required: ResourceRequirements) -> list[FieldError]:
+def pod_level_faults(path: str, required: ResourceRequirements) -> Iterator[FieldError]:
     limits, requests = required.limits or {}, required.requests or {}
-    errors: list[FieldError] = []
     for field, amounts in (("limits", limits), ("requests", requests)):
         for name in sorted(amounts):
             at = f"{path}.{field}[{name}]"
             is_known = name in _POD_LEVEL_RESOURCES or (field == "limits" and name in LIMIT_ONLY_RESOURCES)
             if not is_known and not name.startswith(_HUGE_PAGES):
-                errors.append(faults.not_supported(at, name, _POD_LEVEL_RESOURCES))
-            errors += _quantity_faults(at, name, amounts[name])
+                yield faults.not_supported(at, name, _POD_LEVEL_RESOURCES)
+            yield from _quantity_faults(at, name, amounts[name])
             if field == "requests" and name in limits:
-                errors += _request_vs_limit_faults(path, name, amounts[name], limits[name])
-    return errors
+                yield from _request_vs_limit_faults(path, name, amounts[name], limits[name])
 
 
-def node_quantity_faults(path: str, amounts: Mapping[str, str] | None) -> list[FieldError]:
+def node_quantity_faults(path: str, amounts: Mapping[str, str] | None) -> Iterator[FieldError]:
     """The errors in a node's capacity or allocatable, at `path`."""
-    found: list[FieldError] = []
     for name in sorted(amounts or {}):
-        found += _quantity_faults(f"{path}.{name}", name, (amounts or {})[name])
-    return found
+        yield from _quantity_faults(f"{path}.{name}", name, (amounts or {})[name])
 
 
 def _resource_name_faults(path: str, name: str) -> list[FieldError]:
     return [faults.invalid(path, name, text) for text in _resource_name_errors(name)]
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@names.cache_for_short_names
 def _resource_name_errors(name: str) -> tuple[str, ...]:
     wrong = list(names.qualified_name_errors(name))
     if "/" not in name:
@@ -101,16 +97,17 @@ def _resource_name_errors(name: str) -> tuple[str, ...]:
 
 
 def _quantity_faults(path: str, name: str, amount: str) -> list[FieldError]:
-    return [faults.invalid(path, amount, text) for text in _quantity_error_messages(name, amount)]
+    wrong = _quantity_error_messages(amount, name in _OBJECT_COUNTS or _is_extended_resource(name))
+    return [faults.invalid(path, amount, text) for text in wrong]
 
 
 @lru_cache(maxsize=_CACHE_SIZE)
-def _quantity_error_messages(name: str, amount: str) -> tuple[str, ...]:
+def _quantity_error_messages(amount: str, is_count: bool) -> tuple[str, ...]:
     exact = parse_quantity(amount)
     wrong = []
     if exact < 0:
         wrong.append("must be greater than or equal to 0")
-    if exact.denominator != 1 and (name in _OBJECT_COUNTS or _is_extended_resource(name)):
+    if exact.denominator != 1 and is_count:
         wrong.append("must be an integer")
     return tuple(wrong)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from itertools import chain
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -26,7 +27,6 @@ from ganger.domain.admission.claims import (
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.admission.claims.other_writers import OtherObjects, preserve_controller_metadata
 from ganger.domain.admission.priority import Classes
-from ganger.domain.errors import FieldError
 from ganger.domain.kube import kinds
 from ganger.domain.kube.alpha_groups import alpha_version_of
 from ganger.domain.kube.version_rules import ClusterVersion
@@ -56,8 +56,8 @@ class KindRules(msgspec.Struct, Generic[M], frozen=True):
     """
 
     model: type[M]
-    faults: Callable[[M], list[FieldError]]
-    update_faults: Callable[[M, M], list[FieldError]]
+    faults: Callable[[M], Faults]
+    update_faults: Callable[[M, M], Faults]
     set_defaults: Callable[[M], None] = _no_defaults
     admit: Callable[[Classes, M], None] = _no_admission
     keep: Callable[[Classes, M, M], None] = _preserve_nothing
@@ -116,12 +116,10 @@ def _build_rules(
     """Return {kind name: KindRules} from a validator for all writes and an extra one for updates."""
     rules = KindRules(
         model=model,
-        faults=lambda made: [*meta_faults(kind, made.meta), *content(made)],
-        update_faults=lambda made, old: [
-            *meta_update_faults(made.meta, old.meta),
-            *content(made),
-            *change(made, old),
-        ],
+        faults=lambda made: chain(meta_faults(kind, made.meta), content(made)),
+        update_faults=lambda made, old: chain(
+            meta_update_faults(made.meta, old.meta), content(made), change(made, old)
+        ),
         observed=hasattr(model, "status"),
         **more,
     )

@@ -3,7 +3,7 @@
 Source: Kubernetes 1.37, pkg/apis/core/validation.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import Taint, Toleration
@@ -13,26 +13,24 @@ from ganger.domain.kube.taints import COMPARISONS, parse_int64
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
 
-def taint_faults(path: str, taints: Sequence[Taint]) -> list[FieldError]:
+def taint_faults(path: str, taints: Sequence[Taint]) -> Iterator[FieldError]:
     """The errors in `taints` at `path`. Two taints with the same key and effect are an error."""
-    errors: list[FieldError] = []
     seen: set[tuple[str, str]] = set()
     for index, taint in enumerate(taints):
         key, effect = taint.key or "", taint.effect or ""
         at = f"{path}[{index}]"
-        errors += [faults.invalid(f"{at}.key", key, text) for text in names.qualified_name_errors(key)]
-        errors += [
+        yield from [faults.invalid(f"{at}.key", key, text) for text in names.qualified_name_errors(key)]
+        yield from [
             faults.invalid(f"{at}.value", taint.value or "", text)
             for text in names.label_value_errors(taint.value or "")
         ]
         if not effect:
-            errors.append(faults.required(f"{at}.effect"))
+            yield faults.required(f"{at}.effect")
         elif effect not in EFFECTS:
-            errors.append(faults.not_supported(f"{at}.effect", effect, EFFECTS))
+            yield faults.not_supported(f"{at}.effect", effect, EFFECTS)
         if (key, effect) in seen:
-            errors.append(faults.duplicate(at, taint.dump()))
+            yield faults.duplicate(at, taint.dump())
         seen.add((key, effect))
-    return errors
 
 
 def toleration_faults(path: str, toleration: Toleration) -> list[FieldError]:

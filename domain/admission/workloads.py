@@ -43,16 +43,16 @@ Parent = WorkloadSpec | CompositePodGroupTemplate
 _LISTS = ("podGroupTemplates", "compositePodGroupTemplates")
 
 
-def workload_faults(workload: Workload, version: ClusterVersion) -> list[FieldError]:
+def workload_faults(workload: Workload, version: ClusterVersion) -> Iterator[FieldError]:
     spec = workload.ensured_spec
-    found = meta.meta_faults(WORKLOAD, workload.meta) + _cross_template_faults(spec)
-    found += _exactly_one_list_faults(spec)
+    yield from meta.meta_faults(WORKLOAD, workload.meta)
+    yield from _cross_template_faults(spec)
+    yield from _exactly_one_list_faults(spec)
     if spec.controller_ref is not None:
-        found += _controller_ref_faults("spec.controllerRef", spec.controller_ref)
-    found += _template_lists_faults("spec", spec, version)
+        yield from _controller_ref_faults("spec.controllerRef", spec.controller_ref)
+    yield from _template_lists_faults("spec", spec, version)
     if version.has_beta_trees:
-        found += _basic_template_faults("spec", spec)
-    return found
+        yield from _basic_template_faults("spec", spec)
 
 
 def _basic_template_faults(path: str, parent: Parent) -> Iterator[FieldError]:
@@ -72,24 +72,25 @@ def _basic_template_faults(path: str, parent: Parent) -> Iterator[FieldError]:
 
 def workload_update_faults(
     workload: Workload, old: Workload, *, is_elastic: bool = False
-) -> list[FieldError]:
+) -> Iterator[FieldError]:
     """All errors in an update: only `minCount` may change, and `minGroupCount` if `is_elastic`."""
     spec, before = workload.ensured_spec, old.ensured_spec
-    found = meta.meta_update_faults(workload.meta, old.meta) + _cross_template_faults(spec)
-    found += _exactly_one_list_faults(spec)
-    found += immutable_faults("spec", spec, before, ("controller_ref",))
-    return found + _template_list_update_faults("spec", spec, before, is_elastic)
+    yield from meta.meta_update_faults(workload.meta, old.meta)
+    yield from _cross_template_faults(spec)
+    yield from _exactly_one_list_faults(spec)
+    yield from immutable_faults("spec", spec, before, ("controller_ref",))
+    yield from _template_list_update_faults("spec", spec, before, is_elastic)
 
 
-def _cross_template_faults(spec: WorkloadSpec) -> list[FieldError]:
-    errors = _cross_list_duplicate_faults(spec)
-    errors += _depth_faults(spec)
-    errors += _mixed_priority_faults(spec)
+def _cross_template_faults(spec: WorkloadSpec) -> Iterator[FieldError]:
+    yield from _cross_list_duplicate_faults(spec)
+    yield from _depth_faults(spec)
+    yield from _mixed_priority_faults(spec)
     for path, template in _walk_composite_templates("spec", spec):
         if not template.pod_group_templates and not template.composite_pod_group_templates:
             text = "must have at least one child PodGroupTemplate or CompositePodGroupTemplate"
-            errors.append(faults.invalid(path, template.name or "", text))
-    return errors + _disruption_nesting_faults(spec)
+            yield faults.invalid(path, template.name or "", text)
+    yield from _disruption_nesting_faults(spec)
 
 
 def _walk_composite_templates(path: str, parent: Parent) -> Iterator[tuple[str, CompositePodGroupTemplate]]:
@@ -100,42 +101,39 @@ def _walk_composite_templates(path: str, parent: Parent) -> Iterator[tuple[str, 
         yield from _walk_composite_templates(at, template)
 
 
-def _cross_list_duplicate_faults(spec: WorkloadSpec) -> list[FieldError]:
+def _cross_list_duplicate_faults(spec: WorkloadSpec) -> Iterator[FieldError]:
     """Return errors for template names that occur in more than one list of the Workload's tree."""
     taken = {template.name for template in spec.pod_group_templates or ()}
     return _nested_duplicate_name_faults("spec", spec, taken)
 
 
-def _nested_duplicate_name_faults(path: str, parent: Parent, taken: set[str | None]) -> list[FieldError]:
-    errors: list[FieldError] = []
+def _nested_duplicate_name_faults(path: str, parent: Parent, taken: set[str | None]) -> Iterator[FieldError]:
     if isinstance(parent, CompositePodGroupTemplate):
-        errors += _reused_template_name_faults(
+        yield from _reused_template_name_faults(
             f"{path}.podGroupTemplates", parent.pod_group_templates or (), taken
         )
     composites = parent.composite_pod_group_templates or ()
-    errors += _reused_template_name_faults(f"{path}.compositePodGroupTemplates", composites, taken)
+    yield from _reused_template_name_faults(f"{path}.compositePodGroupTemplates", composites, taken)
     for index, template in enumerate(composites):
-        errors += _nested_duplicate_name_faults(
+        yield from _nested_duplicate_name_faults(
             f"{path}.compositePodGroupTemplates[{index}]", template, taken
         )
-    return errors
 
 
 def _reused_template_name_faults(
     path: str, templates: Sequence[Template], taken: set[str | None]
-) -> list[FieldError]:
+) -> Iterator[FieldError]:
     """Return an error for each template name seen before, then add these names to the set `taken`."""
-    found = [
+    yield from (
         faults.duplicate(f"{path}[{index}].name", template.name)
         for index, template in enumerate(templates)
         if template.name in taken
-    ]
+    )
     taken.update(template.name for template in templates)
-    return found
 
 
-def _depth_faults(spec: WorkloadSpec) -> list[FieldError]:
-    return [
+def _depth_faults(spec: WorkloadSpec) -> Iterator[FieldError]:
+    yield from (
         faults.invalid(
             f"spec.compositePodGroupTemplates[{index}]",
             template.name or "",
@@ -143,7 +141,7 @@ def _depth_faults(spec: WorkloadSpec) -> list[FieldError]:
         )
         for index, template in enumerate(spec.composite_pod_group_templates or ())
         if _composite_tree_depth(template) >= MAX_LEVELS
-    ]
+    )
 
 
 def _composite_tree_depth(template: CompositePodGroupTemplate) -> int:
@@ -170,9 +168,8 @@ def _priority_class_and_value(template: Template) -> tuple[str, int | None]:
     return template.priority_class_name or "", template.priority
 
 
-def _disruption_nesting_faults(spec: WorkloadSpec) -> list[FieldError]:
+def _disruption_nesting_faults(spec: WorkloadSpec) -> Iterator[FieldError]:
     """Check that the children of a template with disruption mode `all` have it, too (KEP-6012)."""
-    errors: list[FieldError] = []
     for path, template in _walk_composite_templates("spec", spec):
         if not is_mode_all(template.disruption_mode):
             continue
@@ -181,8 +178,7 @@ def _disruption_nesting_faults(spec: WorkloadSpec) -> list[FieldError]:
                 if not is_mode_all(child.disruption_mode):
                     at = f"{path}.{field}[{index}].disruptionMode"
                     text = "must be `all` when the disruptionMode of the parent template is `all`"
-                    errors.append(faults.invalid(at, "single", text))
-    return errors
+                    yield faults.invalid(at, "single", text)
 
 
 def _exactly_one_list_faults(spec: WorkloadSpec) -> list[FieldError]:
@@ -208,18 +204,16 @@ def _controller_ref_faults(path: str, reference: TypedLocalObjectReference) -> l
     return errors
 
 
-def _template_lists_faults(path: str, parent: Parent, version: ClusterVersion) -> list[FieldError]:
+def _template_lists_faults(path: str, parent: Parent, version: ClusterVersion) -> Iterator[FieldError]:
     """The errors in the template lists of `parent`, and in all templates below."""
-    errors: list[FieldError] = []
     for field, templates in _child_templates_by_field(parent):
         at = f"{path}.{field}"
         if len(templates) > MAX_TEMPLATES:
-            errors.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
+            yield faults.too_many(at, len(templates), MAX_TEMPLATES)
             continue
-        errors += duplicate_name_faults(at, templates)
+        yield from duplicate_name_faults(at, templates)
         for index, template in enumerate(templates):
-            errors += _template_faults(f"{at}[{index}]", template, version)
-    return errors
+            yield from _template_faults(f"{at}[{index}]", template, version)
 
 
 def _child_templates_by_field(parent: Parent) -> list[tuple[str, Sequence[Template]]]:
@@ -229,60 +223,52 @@ def _child_templates_by_field(parent: Parent) -> list[tuple[str, Sequence[Templa
     ]
 
 
-def _template_faults(path: str, template: Template, version: ClusterVersion) -> list[FieldError]:
-    errors = required_dns_label_faults(f"{path}.name", template.name)
-    errors += scheduling_policy_faults(f"{path}.schedulingPolicy", template.scheduling_policy)
-    errors += topology_constraint_faults(f"{path}.schedulingConstraints", template.scheduling_constraints)
+def _template_faults(path: str, template: Template, version: ClusterVersion) -> Iterator[FieldError]:
+    yield from required_dns_label_faults(f"{path}.name", template.name)
+    yield from scheduling_policy_faults(f"{path}.schedulingPolicy", template.scheduling_policy)
+    yield from topology_constraint_faults(f"{path}.schedulingConstraints", template.scheduling_constraints)
     if isinstance(template, PodGroupTemplate):
-        errors += resource_claim_faults(f"{path}.resourceClaims", template.resource_claims)
-    errors += disruption_mode_faults(f"{path}.disruptionMode", template.disruption_mode)
-    errors += priority_faults(
+        yield from resource_claim_faults(f"{path}.resourceClaims", template.resource_claims)
+    yield from disruption_mode_faults(f"{path}.disruptionMode", template.disruption_mode)
+    yield from priority_faults(
         path, template.priority_class_name, template.priority, template.preemption_policy, version
     )
     if isinstance(template, CompositePodGroupTemplate):
-        errors += _template_lists_faults(path, template, version)
-    return errors
+        yield from _template_lists_faults(path, template, version)
 
 
 def _template_list_update_faults(
     path: str, parent: Parent, old: Parent, is_elastic: bool
-) -> list[FieldError]:
-    errors: list[FieldError] = []
+) -> Iterator[FieldError]:
     for (field, templates), (_, before) in zip(
         _child_templates_by_field(parent), _child_templates_by_field(old), strict=True
     ):
         at = f"{path}.{field}"
         if len(templates) > MAX_TEMPLATES:
-            errors.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
+            yield faults.too_many(at, len(templates), MAX_TEMPLATES)
         old_by_name = {template.name: template for template in before}
-        moved = [
-            faults.forbidden(f"{at}[{index}]", "item may not be added")
-            for index, template in enumerate(templates)
-            if template.name not in old_by_name
-        ]
+        added = [index for index, template in enumerate(templates) if template.name not in old_by_name]
+        yield from (faults.forbidden(f"{at}[{index}]", "item may not be added") for index in added)
         if not {template.name for template in templates} >= set(old_by_name):
-            moved.append(faults.forbidden(at, "item may not be removed"))
-        errors += moved
-        if not moved:
-            errors += duplicate_name_faults(at, templates)
+            yield faults.forbidden(at, "item may not be removed")
+        elif not added:
+            yield from duplicate_name_faults(at, templates)
             for index, template in enumerate(templates):
-                errors += _template_update_faults(
+                yield from _template_update_faults(
                     f"{at}[{index}]", template, old_by_name[template.name], is_elastic
                 )
-    return errors
 
 
 def _template_update_faults(
     path: str, template: Template, old: Template, is_elastic: bool
-) -> list[FieldError]:
+) -> Iterator[FieldError]:
     if is_elastic or isinstance(template, PodGroupTemplate):
-        errors = policy_update_faults(
+        yield from policy_update_faults(
             f"{path}.schedulingPolicy", template.scheduling_policy, old.scheduling_policy
         )
     else:
-        errors = immutable_faults(path, template, old, ("scheduling_policy",))
-    errors += immutable_faults(path, template, old, IMMUTABLE_AFTER_POLICY)
+        yield from immutable_faults(path, template, old, ("scheduling_policy",))
+    yield from immutable_faults(path, template, old, IMMUTABLE_AFTER_POLICY)
     if isinstance(template, CompositePodGroupTemplate):
         assert isinstance(old, CompositePodGroupTemplate)
-        errors += _template_list_update_faults(path, template, old, is_elastic)
-    return errors
+        yield from _template_list_update_faults(path, template, old, is_elastic)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
@@ -34,6 +34,9 @@ from ganger.worker.object_views import (
     visible_record_of,
     with_time_based_condition,
 )
+
+if TYPE_CHECKING:
+    from ganger.domain.admission.configuration.read import ParsedConfiguration
 
 Result = TypeVar("Result")
 
@@ -78,6 +81,17 @@ class ObjectRead(msgspec.Struct, frozen=True):
 
     shown: Mapping[str, Any]
     stored: Mapping[str, Any]
+
+
+class RequestView(admit.AdmissionView, Protocol):
+    """What the admission of a request may read of a Batch."""
+
+    def read(self, kind: str, key: str) -> ObjectRead | None:
+        """Return an object as shown and as stored; None if it is missing."""
+
+
+Admission: TypeAlias = Callable[[RequestView], admit.Admitted]
+"""Admits one object, and changes nothing. Raises a Refused."""
 
 
 class Batch:
@@ -212,25 +226,24 @@ class Batch:
 
     # Changes, for requests
 
-    def create(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
-        """Admit a new object. Raises a Refused if it is not admitted."""
+    def create(
+        self, manifest: dict[str, Any], *, namespace: str | None, prepared: Admission | None = None
+    ) -> RequestOutcome:
+        """Admit a new object, by its `prepared` admission if it has one. Raises a Refused."""
         self._free_name_for_pod_group(manifest, namespace)
-        return self._add_admitted_object(
-            admit.create(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
+        admission = prepared or self.admission_of_new_object(manifest, namespace=namespace)
+        return self.add_admitted_object(admission(self))
+
+    def admission_of_new_object(self, manifest: dict[str, Any], *, namespace: str | None) -> Admission:
+        """Return the admission that creates `manifest`, with the time of this batch and a new uid."""
+        return partial(
+            admit.create, manifest=manifest, namespace=namespace, now=self.now, uid=self._new_uid()
         )
-
-    def replace(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
-        """Replace an existing object. Raises a Refused if the change is not admitted."""
-        return self._add_admitted_object(admit.update(self, manifest, namespace=namespace))
-
-    def replace_status(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
-        """Replace an object's status. Raises a Refused if the change is not admitted."""
-        return self._add_admitted_object(admit.update_status(self, manifest, namespace=namespace))
 
     def apply(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Create an object or update it by its whole manifest."""
         self._free_name_for_pod_group(manifest, namespace)
-        return self._add_admitted_object(
+        return self.add_admitted_object(
             admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
         )
 
@@ -238,7 +251,9 @@ class Batch:
         """Configure the scheduler by a whole KubeSchedulerConfiguration. Raises Invalid, BadRequest."""
         from ganger.domain.admission.configuration.read import read_configuration  # slow, seldom needed
 
-        read = read_configuration(document)
+        return self.set_configuration(read_configuration(document))
+
+    def set_configuration(self, read: "ParsedConfiguration") -> RequestOutcome:
         config = read.config
         if self._state.observed is None and GANGER_SCHEDULER in self._config.scheduler_names:
             config = config.with_implied_names()
@@ -375,7 +390,7 @@ class Batch:
 
     # Admitted changes become events
 
-    def _add_admitted_object(self, admitted: admit.Admitted) -> RequestOutcome:
+    def add_admitted_object(self, admitted: admit.Admitted) -> RequestOutcome:
         kind, key = admitted.kind, admitted.key
         if admitted.gone:
             return self._add_removal(Removal(kind=kind, key=key, object=None))

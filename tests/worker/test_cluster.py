@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from ganger.domain.admission.admit import update
 from ganger.domain.errors import (
     AlreadyExists,
     CorruptLog,
@@ -136,8 +137,8 @@ def test_independent_requests_share_a_transaction(cluster: Cluster) -> None:
         Request(lambda batch: batch.create(group("bad", 0), namespace=None)),
         Request(lambda batch: batch.create(pod("dry"), namespace=None), dry_run=True),
         Request(lambda batch: batch.create(group("g", 2), namespace=None)),
-        Request(lambda batch: batch.replace(group("g", 3), namespace=None)),
-        Request(lambda batch: batch.replace(group("g", 3), namespace=None)),
+        Request(lambda batch: batch.add_admitted_object(update(batch, group("g", 3), namespace=None))),
+        Request(lambda batch: batch.add_admitted_object(update(batch, group("g", 3), namespace=None))),
     ]
     results = cluster.execute_requests(requests)
     told = [type(result).__name__ if isinstance(result, Exception) else result.change for result in results]

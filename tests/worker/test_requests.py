@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from ganger.domain.admission.admit import update
 from ganger.domain.errors import AlreadyExists, Conflict
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.log.envelope import decode_line
@@ -96,7 +97,10 @@ def test_second_replace_with_same_resource_version_gets_conflict(
     changed = [created | {"spec": {"unschedulable": value}} for value in (True, False)]
     with cluster.lock:
         futures = [
-            requests.submit(lambda batch, each=each: batch.replace(each, namespace=None), about="Node/n")
+            requests.submit(
+                lambda batch, each=each: batch.add_admitted_object(update(batch, each, namespace=None)),
+                about="Node/n",
+            )
             for each in changed
         ]
     first, second = _answers(futures)

@@ -11,6 +11,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.admission.faults import MAX_ERRORS
 from ganger.domain.kube.quantities import canonical_milli_quantity
 from ganger.domain.kube.times import truncate_to_seconds
 
@@ -58,7 +59,7 @@ class TypeFault(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WrongTypes(ValueError):
-    """Raised if a document has values of the wrong type. `faults` lists them in document order."""
+    """Raised if a document has values of the wrong type. `faults` has the first, in document order."""
 
     def __init__(self, faults: Sequence[TypeFault]) -> None:
         super().__init__(faults)
@@ -66,7 +67,7 @@ class WrongTypes(ValueError):
 
 
 Reader = Callable[[Any], Any]
-"""A function that decodes a JSON value. Raises WrongTypes, with every fault."""
+"""A function that decodes a JSON value. Raises WrongTypes."""
 
 
 class GoType(msgspec.Struct, frozen=True):
@@ -90,11 +91,7 @@ def go_slice_type(item: GoType) -> GoType:
 def _read_list(name: str, item: GoType, value: object) -> list[Any]:
     if not isinstance(value, list):
         raise WrongTypes([TypeFault(value=value, rule="must be a list", wanted=name)])
-    exact, read = item.exact, item.read
-    try:
-        return [given if given.__class__ is exact else read(given) for given in value]
-    except WrongTypes as wrong:
-        raise WrongTypes(_collect_item_type_faults(read, enumerate(value))) from wrong
+    return _read_items(item, enumerate(value))
 
 
 def go_map_type(item: GoType, name: str | None = None) -> GoType:
@@ -106,22 +103,24 @@ def go_map_type(item: GoType, name: str | None = None) -> GoType:
 def _read_map(name: str, item: GoType, value: object) -> dict[str, Any]:
     if not isinstance(value, dict):
         raise WrongTypes([TypeFault(value=value, rule="must be an object", wanted=name)])
+    return dict(zip(value, _read_items(item, value.items()), strict=True))
+
+
+def _read_items(item: GoType, given: Iterable[tuple[int | str, object]]) -> list[Any]:
+    """Decode the values of a list or map. Stops when it has more faults than an error lists."""
     exact, read = item.exact, item.read
-    try:
-        return {key: given if given.__class__ is exact else read(given) for key, given in value.items()}
-    except WrongTypes as wrong:
-        raise WrongTypes(_collect_item_type_faults(read, value.items())) from wrong
-
-
-def _collect_item_type_faults(read: Reader, items: Iterable[tuple[int | str, object]]) -> list[TypeFault]:
-    """Decode each item and return all type errors. For speed, called only after decoding has failed."""
+    values = []
     faults: list[TypeFault] = []
-    for key, value in items:
+    for key, value in given:
         try:
-            read(value)
+            values.append(value if value.__class__ is exact else read(value))
         except WrongTypes as wrong:
             faults += [fault.with_item_path_prefix(key) for fault in wrong.faults]
-    return faults
+            if len(faults) > MAX_ERRORS:
+                break
+    if faults:
+        raise WrongTypes(faults)
+    return values
 
 
 def _read_string(value: object) -> str:

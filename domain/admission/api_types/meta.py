@@ -3,7 +3,7 @@
 Source: k8s.io/apimachinery, apis/meta/v1 and api/validation.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.go_types import Int64, Opaque, Strings, Time
@@ -102,35 +102,33 @@ def is_generated_suffix(suffix: str) -> bool:
 
 def meta_faults(
     kind: Kind, meta: ObjectMeta, name_form: Callable[[str], tuple[str, ...]] = names.subdomain_errors
-) -> list[FieldError]:
+) -> Iterator[FieldError]:
     """The errors in a new object's metadata, in Kubernetes' order."""
-    errors: list[FieldError] = []
     if not meta.name:
-        errors.append(faults.required("metadata.name", "name or generateName is required"))
+        yield faults.required("metadata.name", "name or generateName is required")
     else:
-        errors += [faults.invalid("metadata.name", meta.name, text) for text in name_form(meta.name)]
+        yield from [faults.invalid("metadata.name", meta.name, text) for text in name_form(meta.name)]
     if not kind.namespaced:
         if meta.namespace:
-            errors.append(faults.forbidden("metadata.namespace", "not allowed on this type"))
+            yield faults.forbidden("metadata.namespace", "not allowed on this type")
     elif meta.namespace != DEFAULT_NAMESPACE:
         namespace = meta.namespace or ""
-        errors += [
+        yield from [
             faults.invalid("metadata.namespace", namespace, text)
             for text in names.dns_label_errors(namespace)
         ]
     if (meta.generation or 0) < 0:
-        errors.append(faults.below_minimum("metadata.generation", meta.generation, 0))
-    return errors + _common_metadata_faults(meta)
+        yield faults.below_minimum("metadata.generation", meta.generation, 0)
+    yield from _common_metadata_faults(meta)
 
 
-def meta_update_faults(meta: ObjectMeta, old: ObjectMeta) -> list[FieldError]:
+def meta_update_faults(meta: ObjectMeta, old: ObjectMeta) -> Iterator[FieldError]:
     """Validate an update's metadata. The caller must first copy omitted fields from the old metadata."""
-    errors = []
     if old.deletion_timestamp is not None:
         added = sorted(set(meta.finalizers or ()) - set(old.finalizers or ()))
         if added:
             text = "no new finalizers can be added if the object is being deleted, found new finalizers"
-            errors.append(faults.forbidden("metadata.finalizers", f"{text} {_format_go_string_slice(added)}"))
+            yield faults.forbidden("metadata.finalizers", f"{text} {_format_go_string_slice(added)}")
     for path, new_value, old_value in (
         ("metadata.creationTimestamp", meta.creation_timestamp, old.creation_timestamp),
         ("metadata.deletionTimestamp", meta.deletion_timestamp, old.deletion_timestamp),
@@ -141,17 +139,16 @@ def meta_update_faults(meta: ObjectMeta, old: ObjectMeta) -> list[FieldError]:
         ),
     ):
         if old_value is not None and new_value != old_value:
-            errors.append(faults.invalid(path, new_value, faults.MUST_BE_IMMUTABLE))
-    return errors + _common_metadata_faults(meta)
+            yield faults.invalid(path, new_value, faults.MUST_BE_IMMUTABLE)
+    yield from _common_metadata_faults(meta)
 
 
-def label_selector_faults(path: str, selector: LabelSelector | None) -> list[FieldError]:
+def label_selector_faults(path: str, selector: LabelSelector | None) -> Iterator[FieldError]:
     if selector is None:
-        return []
-    found = names.labels_faults(f"{path}.matchLabels", selector.match_labels)
+        return
+    yield from names.labels_faults(f"{path}.matchLabels", selector.match_labels)
     for index, expression in enumerate(selector.match_expressions or ()):
-        found += _label_requirement_faults(f"{path}.matchExpressions[{index}]", expression)
-    return found
+        yield from _label_requirement_faults(f"{path}.matchExpressions[{index}]", expression)
 
 
 def selector_operator_faults(path: str, operator: str, values: list[str]) -> list[FieldError]:
@@ -165,20 +162,19 @@ def selector_operator_faults(path: str, operator: str, values: list[str]) -> lis
     return [faults.invalid(f"{path}.operator", operator, "not a valid selector operator")]
 
 
-def _label_requirement_faults(path: str, requirement: LabelSelectorRequirement) -> list[FieldError]:
+def _label_requirement_faults(path: str, requirement: LabelSelectorRequirement) -> Iterator[FieldError]:
     key, values = requirement.key or "", requirement.values or []
-    errors = selector_operator_faults(path, requirement.operator or "", values)
-    errors += [faults.invalid(f"{path}.key", key, text) for text in names.qualified_name_errors(key)]
+    yield from selector_operator_faults(path, requirement.operator or "", values)
+    yield from [faults.invalid(f"{path}.key", key, text) for text in names.qualified_name_errors(key)]
     for index, value in enumerate(values):
-        errors += [
+        yield from [
             faults.invalid(f"{path}.values[{index}]", value, text) for text in names.label_value_errors(value)
         ]
-    return errors
 
 
-def _common_metadata_faults(meta: ObjectMeta) -> list[FieldError]:
-    errors = names.labels_faults("metadata.labels", meta.labels)
-    errors += names.annotations_faults("metadata.annotations", meta.annotations)
+def _common_metadata_faults(meta: ObjectMeta) -> Iterator[FieldError]:
+    yield from names.labels_faults("metadata.labels", meta.labels)
+    yield from names.annotations_faults("metadata.annotations", meta.annotations)
     for index, owner in enumerate(meta.owner_references or ()):
         for field, value in (
             ("apiVersion", owner.api_version),
@@ -188,13 +184,12 @@ def _common_metadata_faults(meta: ObjectMeta) -> list[FieldError]:
         ):
             if not value:
                 path = f"metadata.ownerReferences[{index}].{field}"
-                errors.append(faults.invalid(path, "", "must not be empty"))
+                yield faults.invalid(path, "", "must not be empty")
     for finalizer in meta.finalizers or ():
-        errors += [
+        yield from [
             faults.invalid("metadata.finalizers", finalizer, text)
             for text in _finalizer_name_errors(finalizer)
         ]
-    return errors
 
 
 def _finalizer_name_errors(name: str) -> tuple[str, ...]:

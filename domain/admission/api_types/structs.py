@@ -80,7 +80,7 @@ class Struct:
 
     @classmethod
     def read(cls, value: object) -> Self:
-        """Decode plain JSON data into this struct. Raises WrongTypes, with every fault."""
+        """Decode plain JSON data into this struct. Raises WrongTypes."""
         if not isinstance(value, dict):
             wanted = f"{cls.PACKAGE or VERSION_PLACEHOLDER}.{cls.__name__}"
             raise WrongTypes([TypeFault(value=value, rule="must be an object", wanted=wanted)])

@@ -68,7 +68,7 @@ class ParsedConfiguration:
 def read_configuration(document: Mapping[str, Any]) -> ParsedConfiguration:
     """Parse a KubeSchedulerConfiguration and fill in its defaults.
 
-    Raises BadRequest for a wrong kind or apiVersion, and Invalid with all validation errors.
+    Raises BadRequest for a wrong kind or apiVersion, and Invalid with the validation errors.
     """
     written = to_plain_json(document)
     if written.get("apiVersion") != _API_VERSION or written.get("kind") != _KIND:
@@ -83,11 +83,12 @@ def read_configuration(document: Mapping[str, Any]) -> ParsedConfiguration:
         config = _ConfigParser(errors, notes).parse_configuration(read)
         if not errors:
             return ParsedConfiguration(config, tuple(notes))
+    reported = faults.faults_to_report(errors)
     raise Invalid(
-        f"{_KIND} is invalid: {faults.format_error_list(errors)}",
+        f"{_KIND} is invalid: {faults.format_error_list(reported)}",
         group=CONFIGURATION.group,
         kind=_KIND,
-        causes=errors,
+        causes=reported,
     )
 
 
@@ -105,7 +106,11 @@ class _ConfigParser:
                 alias = fields_of(type(read))[field].alias
                 self.notes.append(f"{alias} has no effect in ganger: {why}")
         written = read.profiles or [KubeSchedulerProfile()]
-        profiles = [self.parse_profile(each, f"profiles[{index}]") for index, each in enumerate(written)]
+        profiles = []
+        for index, each in enumerate(written):
+            if len(self.found) > faults.MAX_ERRORS:
+                break
+            profiles.append(self.parse_profile(each, f"profiles[{index}]"))
         while profiles and profiles[-1] == DEFAULT_PROFILE:
             profiles.pop()
         initial, longest = _initial_and_max_backoff(read)

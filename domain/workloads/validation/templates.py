@@ -74,7 +74,7 @@ def pod_selector_faults(path: str, selector: LabelSelector | None, pod: Pod) -> 
     labels = pod.meta.labels or {}
     if selector is None:
         yield faults.required(f"{path}.selector")
-    elif found := meta.label_selector_faults(f"{path}.selector", selector):
+    elif found := list(meta.label_selector_faults(f"{path}.selector", selector)):
         yield from found
     elif not selects_labels(parse_selector(selector.dump()), labels):
         rule = "`selector` does not match template `labels`"

@@ -164,7 +164,9 @@ def test_invalid_qualified_names_get_the_kubernetes_error_message(name: str, com
 
 def test_refusal_lists_at_most_1000_field_errors() -> None:
     found = [faults.required(f"spec.containers[{index}].image") for index in range(1003)]
-    refusal = faults.invalid_object_error(POD, "p", found)
+    refusal = faults.invalid_object_error(POD, "p", faults.faults_to_report(found))
     assert list(refusal.causes[:1000]) == found[:1000]
-    assert refusal.message.endswith("spec.containers[1000].image: this and 2 more errors are not listed]")
-    assert list(faults.invalid_object_error(POD, "p", found[:1000]).causes) == found[:1000]
+    assert refusal.message.endswith(
+        "spec.containers[1000].image: this and any further errors are not listed]"
+    )
+    assert faults.faults_to_report(found[:1000]) == found[:1000]

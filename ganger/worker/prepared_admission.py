@@ -1,0 +1,77 @@
+"""Admission before the cluster's lock, so that a large object does not make all writers wait.
+
+Admission is a pure function of the manifest and of a few reads, such as the PriorityClasses and the stored
+object. So it runs first without the lock, and its reads are noted. Under the lock, only these reads are
+repeated. If they give the same, so would admission, and its result or refusal holds. Otherwise it runs again.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Generic, TypeVar
+
+from ganger.domain.errors import Refused
+from ganger.domain.kube.version_rules import ClusterVersion
+from ganger.domain.state.objects import PriorityClassFacts
+from ganger.worker.batch import ObjectRead, RequestView
+
+Result = TypeVar("Result")
+Seen = TypeVar("Seen")
+
+
+class PreparedAdmission(Generic[Result]):
+    """Runs `admit` on `view` at once. A later call with a newer view gives what `admit` would give for it."""
+
+    def __init__(self, admit: Callable[[RequestView], Result], view: RequestView) -> None:
+        self._admit = admit
+        self._reads = _NotedReads(view)
+        self._result: Result | Refused
+        try:
+            self._result = admit(self._reads)
+        except Refused as refusal:
+            self._result = refusal.with_traceback(None)  # its frames hold the decoded object
+
+    def __call__(self, view: RequestView) -> Result:
+        if not self._reads.are_same_in(view):
+            return self._admit(view)
+        if isinstance(self._result, Refused):
+            raise self._result
+        return self._result
+
+
+class _NotedReads:
+    """A RequestView that notes each read with its answer."""
+
+    def __init__(self, view: RequestView) -> None:
+        self._view = view
+        self._noted: list[tuple[Callable[[RequestView], object], object]] = []
+
+    def are_same_in(self, view: RequestView) -> bool:
+        return all(read(view) == seen for read, seen in self._noted)
+
+    def get(self, kind: str, key: str) -> Mapping[str, Any] | None:
+        return self._note(lambda view: view.get(kind, key))
+
+    def read(self, kind: str, key: str) -> ObjectRead | None:
+        return self._note(lambda view: view.read(kind, key))
+
+    def keys_of(self, kind: str) -> list[str]:
+        return self._note(lambda view: list(view.keys_of(kind)))
+
+    def kubernetes_version(self) -> ClusterVersion:
+        return self._note(lambda view: view.kubernetes_version())
+
+    def resource_version(self, kind: str, key: str) -> str | None:
+        return self._note(lambda view: view.resource_version(kind, key))
+
+    def priority_classes(self) -> Mapping[str, PriorityClassFacts]:
+        return self._note(lambda view: view.priority_classes())
+
+    def has_active_pods(self, group: str) -> bool:
+        return self._note(lambda view: view.has_active_pods(group))
+
+    def has_child_groups(self, composite: str) -> bool:
+        return self._note(lambda view: view.has_child_groups(composite))
+
+    def _note(self, read: Callable[[RequestView], Seen]) -> Seen:
+        seen = read(self._view)
+        self._noted.append((read, seen))
+        return seen

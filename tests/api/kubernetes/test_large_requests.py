@@ -1,0 +1,136 @@
+"""The cost of a write is bounded by its size, and large writes are admitted before the cluster's lock."""
+
+import json
+import threading
+from typing import Any
+
+import pytest
+
+from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, _parse_patch
+from ganger.api.kubernetes.strategic_merge import MAX_SAME_KEY
+from ganger.domain.admission import faults
+from ganger.domain.admission.api_types.core import Pod
+from ganger.domain.admission.api_types.go_types import WrongTypes
+from ganger.domain.admission.api_types.scheduling import Workload
+from ganger.domain.errors import AlreadyExists, FieldError
+from ganger.domain.kube.kinds import POD
+from ganger.worker.prepared_admission import PreparedAdmission
+from support.objects.build import node, pod
+from support.running.api_world import NODES, PODS, SCHEDULING, Api
+
+MANY = 20 * faults.MAX_ERRORS
+EMPTY: list[Any] = [{}] * MANY
+BAD_NAMES = {f"-{number}": "1" for number in range(MANY)}
+WORKLOADS = f"{SCHEDULING}/namespaces/default/workloads"
+
+
+def pod_with(**spec: Any) -> dict[str, Any]:
+    manifest = pod("p")
+    return manifest | {"spec": manifest["spec"] | spec}
+
+
+def send_patch(api: Api, media_type: str, patch: Any, path: str = f"{PODS}/p") -> Any:
+    return api.client.patch(path, content=json.dumps(patch), headers={"Content-Type": media_type})
+
+
+@pytest.fixture
+def error_threads(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The name of the thread that made each field error."""
+    threads: list[str] = []
+
+    def make_error(reason: str, message: str, field: str) -> FieldError:
+        threads.append(threading.current_thread().name)
+        return FieldError(reason, message, field)
+
+    monkeypatch.setattr(faults, "FieldError", make_error)
+    return threads
+
+
+@pytest.mark.parametrize(
+    ("path", "manifest"),
+    [
+        pytest.param(PODS, pod_with(containers=EMPTY), id="containers"),
+        pytest.param(PODS, pod_with(containers=[{"ports": EMPTY}]), id="ports"),
+        pytest.param(PODS, pod_with(containers=[{"resources": {"limits": BAD_NAMES}}]), id="limits"),
+        pytest.param(PODS, pod_with(schedulingGates=[{"name": "a"}] * MANY), id="duplicates"),
+        pytest.param(PODS, pod_with(tolerations=EMPTY), id="tolerations"),
+        pytest.param(PODS, pod_with(topologySpreadConstraints=EMPTY), id="spread"),
+        pytest.param(NODES, node("n") | {"spec": {"taints": EMPTY}}, id="taints"),
+        pytest.param(NODES, {"metadata": {"name": "n", "labels": BAD_NAMES}}, id="labels"),
+        pytest.param(NODES, {"metadata": {"name": "n", "ownerReferences": EMPTY}}, id="owners"),
+        pytest.param(WORKLOADS, {"spec": {"compositePodGroupTemplates": EMPTY}}, id="templates"),
+    ],
+)
+def test_validation_stops_at_the_errors_that_it_reports(
+    api: Api, error_threads: list[str], path: str, manifest: dict[str, Any]
+) -> None:
+    reply = api.client.post(path, json=manifest)
+    assert len(reply.json()["details"]["causes"]) == faults.MAX_ERRORS + 1
+    assert len(error_threads) < faults.MAX_ERRORS + 10
+
+
+def test_errors_that_repeat_a_long_text_stop_early(api: Api) -> None:
+    claims = [{"name": f"claim-{number}", "resourceClaimName": "c"} for number in range(MANY)]
+    container = {"name": "a", "image": "a", "resources": {"claims": [{"name": "other"}] * 900}}
+    reply = api.client.post(PODS, json=pod_with(resourceClaims=claims, containers=[container]))
+    assert len(reply.json()["message"]) < 2 * faults.MAX_ERROR_CHARS
+
+
+def test_decoding_stops_at_the_errors_that_it_reports() -> None:
+    with pytest.raises(WrongTypes) as wrong:
+        Pod.read({"spec": {"containers": [1] * MANY}})
+    assert len(wrong.value.faults) == faults.MAX_ERRORS + 1
+
+
+def test_a_wrong_type_below_many_lists_is_not_decoded_twice_for_each() -> None:
+    spec: Any = {"name": 1}
+    for _ in range(45):
+        spec = {"compositePodGroupTemplates": [spec]}
+    with pytest.raises(WrongTypes):
+        Workload.read({"spec": spec})
+
+
+def test_strict_validation_lists_only_the_first_unknown_fields(api: Api) -> None:
+    *_, message = api.refused("POST", PODS, json=pod("p") | BAD_NAMES, params={"fieldValidation": "Strict"})
+    assert message.endswith(", and 19,000 more")
+
+
+def test_large_objects_and_patches_are_validated_before_the_lock(api: Api, error_threads: list[str]) -> None:
+    api.post(PODS, pod("p"))
+    assert api.client.post(PODS, json=pod_with(nodeSelector=BAD_NAMES)).status_code == 422
+    assert send_patch(api, MERGE_PATCH, {"spec": {"tolerations": [{}]}}).status_code == 422
+    assert {name.rpartition("_")[0] for name in error_threads} == {"large-admission", "admission"}
+
+
+def test_a_prepared_admission_is_repeated_only_if_what_it_read_has_changed(api: Api) -> None:
+    cluster = api.served.cluster
+    batch = cluster.new_batch()
+    prepared = PreparedAdmission(batch.admission_of_new_object(pod("p"), namespace=None), batch)
+    admitted = prepared(batch)
+    api.post(PODS, pod("other"))
+    assert prepared(cluster.new_batch()) is admitted
+    api.post(PODS, pod("p"))
+    with pytest.raises(AlreadyExists):
+        prepared(cluster.new_batch())
+
+
+def test_a_prepared_refusal_ends_with_its_reason(api: Api) -> None:
+    cluster = api.served.cluster
+    batch = cluster.new_batch()
+    admission = batch.admission_of_new_object(pod_with(priorityClassName="high"), namespace=None)
+    prepared = PreparedAdmission(admission, batch)
+    api.post("/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": "high"}, "value": 7})
+    assert prepared(cluster.new_batch()).object["spec"]["priority"] == 7
+
+
+def test_a_json_patch_gives_the_same_when_it_is_applied_again() -> None:
+    operations = [{"op": "add", "path": "/a", "value": []}, {"op": "add", "path": "/a/-", "value": 1}]
+    change = _parse_patch(operations, JSON_PATCH, POD)
+    assert [change({}), change({})] == [{"a": [1]}, {"a": [1]}]
+
+
+@pytest.mark.parametrize(("count", "code"), [(MAX_SAME_KEY, 200), (MAX_SAME_KEY + 1, 400)])
+def test_a_patch_may_not_merge_into_one_item_without_end(api: Api, count: int, code: int) -> None:
+    api.post(PODS, pod("p"))
+    patch = {"spec": {"containers": [{"name": pod("p")["spec"]["containers"][0]["name"]}] * count}}
+    assert send_patch(api, STRATEGIC_MERGE_PATCH, patch).status_code == code
