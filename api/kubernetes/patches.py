@@ -3,7 +3,6 @@
 Sources: RFC 6902 (JSON patch), RFC 7386 (merge patch); k8s.io/apiserver, endpoints/handlers.
 """
 
-import json
 from collections.abc import Callable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from jsonpointer import JsonPointer, JsonPointerException
 from ganger.api.bodies import (
     MAX_BODY_BYTES,
     SMALL_BODY_BYTES,
+    json_size,
     media_type_error,
     media_type_of,
     read_body,
@@ -114,7 +114,7 @@ def _apply_json_patch(current: dict[str, Any], operations: list[dict[str, Any]])
             if step["op"] == "copy" and isinstance(
                 step.get("from"), str
             ):  # other faults are found when it is applied
-                copied += _estimate_json_size(JsonPointer(step["from"]).resolve(patched))
+                copied += _size_of_copy(JsonPointer(step["from"]).resolve(patched))
                 if copied > MAX_BODY_BYTES:
                     raise _patch_failed_error(f"its copies have more than {MAX_BODY_BYTES} bytes")
             # A later operation can change the value that this one adds, and a patch can be applied twice.
@@ -126,11 +126,11 @@ def _apply_json_patch(current: dict[str, Any], operations: list[dict[str, Any]])
     return patched
 
 
-def _estimate_json_size(value: Any) -> int:
-    """About how many characters `value` has as JSON."""
+def _size_of_copy(value: Any) -> int:
+    """Return the bytes that `value` has as JSON. Raises Invalid if it is nested too deep."""
     if is_too_deep(value):
         raise _patch_failed_error("the object would be nested too deep")
-    return len(json.dumps(value, default=str))
+    return json_size(value)
 
 
 def _patch_failed_error(why: str) -> Invalid:

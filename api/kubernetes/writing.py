@@ -9,9 +9,9 @@ from typing import Any, Final, TypeVar
 import msgspec
 from fastapi.responses import Response
 
-from ganger.api.bodies import SMALL_BODY_BYTES, ensure_type_meta, json_size
+from ganger.api.bodies import MAX_BODY_BYTES, SMALL_BODY_BYTES, ensure_type_meta, json_size
 from ganger.api.clusters import ServedCluster
-from ganger.api.errors import bad_value_error
+from ganger.api.errors import RequestEntityTooLarge, bad_value_error
 from ganger.api.kubernetes.listing import ListPage
 from ganger.api.kubernetes.patches import Change
 from ganger.api.kubernetes.reading import page_to_list_body
@@ -318,8 +318,28 @@ class ReplaceRequest:
         manifest = _without_computed_status(changed, current)
         update = admit.update_status if self._status else admit.update
         admitted = update(view, manifest, namespace=self._namespace)
+        _check_growth(admitted, current.stored)
         self.manifest, self.version = manifest, current.shown["metadata"].get("resourceVersion")
         return admitted
+
+
+def _check_growth(admitted: admit.Admitted, stored: Mapping[str, Any]) -> None:
+    """Raise RequestEntityTooLarge if an update grows its object beyond the limit on a body.
+
+    The admitted object is measured, not the patched one: admission keeps fields that a patch has removed.
+    """
+    if admitted.change == "unchanged" or admitted.gone:
+        return
+    size = _size_without_generation(admitted.object)
+    if size > MAX_BODY_BYTES and size > _size_without_generation(stored):
+        raise RequestEntityTooLarge(
+            f"Request entity too large: the object would grow to {size} bytes, limit is {MAX_BODY_BYTES}"
+        )
+
+
+def _size_without_generation(manifest: Mapping[str, Any]) -> int:
+    """Return the bytes of an object. Its generation can get a further digit by any change."""
+    return json_size({**manifest, "metadata": {**manifest["metadata"], "generation": 0}})
 
 
 def make_put_transform(manifest: dict[str, Any], name: str) -> Change:

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from ganger.api.bodies import MAX_BODY_BYTES
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, _parse_patch
 from ganger.api.kubernetes.strategic_merge import MAX_SAME_KEY
 from ganger.domain.admission import faults
@@ -134,3 +135,58 @@ def test_a_patch_may_not_merge_into_one_item_without_end(api: Api, count: int, c
     api.post(PODS, pod("p"))
     patch = {"spec": {"containers": [{"name": pod("p")["spec"]["containers"][0]["name"]}] * count}}
     assert send_patch(api, STRATEGIC_MERGE_PATCH, patch).status_code == code
+
+
+HALF = "x" * (MAX_BODY_BYTES // 2)
+
+
+@pytest.mark.parametrize(
+    ("path", "media_type", "patch"),
+    [
+        pytest.param("", MERGE_PATCH, {"b": HALF}, id="merge"),
+        pytest.param("", STRATEGIC_MERGE_PATCH, {"b": HALF}, id="strategic"),
+        pytest.param("", JSON_PATCH, [{"op": "add", "path": "/b", "value": HALF}], id="add"),
+        pytest.param("", JSON_PATCH, [{"op": "copy", "from": "/status/a", "path": "/b"}], id="copy"),
+        pytest.param("?dryRun=All", MERGE_PATCH, {"b": HALF}, id="dry run"),
+        pytest.param("/status", MERGE_PATCH, {"status": {"b": HALF}}, id="status"),
+        pytest.param("", MERGE_PATCH, {"status": {"a": None, "b": HALF}}, id="a removal that has no effect"),
+    ],
+)
+def test_a_patch_may_not_grow_an_object_beyond_the_limit(
+    api: Api, path: str, media_type: str, patch: Any
+) -> None:
+    (before,) = api.post(PODS, pod("p") | {"status": {"a": HALF}})
+    reply = send_patch(api, media_type, patch, f"{PODS}/p{path}")
+    assert (reply.status_code, reply.json()["reason"]) == (413, "RequestEntityTooLarge")
+    assert api.get(f"{PODS}/p") == before
+
+
+def test_a_put_of_the_status_may_not_grow_an_object_beyond_the_limit(api: Api) -> None:
+    api.post(PODS, pod("p") | {"a": HALF})
+    code, *_ = api.refused("PUT", f"{PODS}/p/status", json=pod("p") | {"status": {"b": HALF}})
+    assert code == 413
+
+
+def test_copies_that_double_an_object_are_refused_before_it_is_built(api: Api) -> None:
+    api.post(PODS, pod("p"))
+    patch = [{"op": "copy", "from": "/spec", "path": f"/spec/a{number}"} for number in range(60)]
+    assert send_patch(api, JSON_PATCH, patch).status_code == 422
+
+
+def test_an_object_beyond_the_limit_can_be_changed_scheduled_and_deleted(api: Api) -> None:
+    large = pod("p") | {"a": HALF * 3}
+    large["metadata"] |= {"finalizers": ["example.com/a", "example.com/b"]}
+    api.served.cluster.apply([node("n"), large])
+    api.settle()
+    assert api.get(f"{PODS}/p")["status"]["phase"] == "Running"
+    for number in range(12):  # the generation gets a second digit
+        image = {"op": "add", "path": "/spec/containers/0/image", "value": "ab"[number % 2]}
+        assert send_patch(api, JSON_PATCH, [image]).status_code == 200
+    assert send_patch(api, MERGE_PATCH, {"b": "more"}).status_code == 413
+    assert api.client.delete(f"{PODS}/p", params={"gracePeriodSeconds": 0}).status_code == 200
+    for _ in range(2):
+        assert (
+            send_patch(api, JSON_PATCH, [{"op": "remove", "path": "/metadata/finalizers/0"}]).status_code
+            == 200
+        )
+    assert api.client.get(f"{PODS}/p").status_code == 404
