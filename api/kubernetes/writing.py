@@ -139,7 +139,7 @@ async def create(
 
     def prepare() -> Admission:
         unknown.reject_unknown_if_strict(manifest)
-        batch = served.cluster.new_batch()
+        batch = _current_batch(served)
         return PreparedAdmission(batch.admission_of_new_object(manifest, namespace=namespace), batch)
 
     size = json_size(manifest)
@@ -174,9 +174,7 @@ async def replace(
     """
     resource = unknown.resource
     replacing = ReplaceRequest(namespace, name, change, unknown, status=status)
-    prepared = await _prepare_in_thread(
-        lambda: PreparedAdmission(replacing, served.cluster.new_batch()), size
-    )
+    prepared = await _prepare_in_thread(lambda: PreparedAdmission(replacing, _current_batch(served)), size)
     answer = await _submit_request(
         served,
         lambda batch: unknown.filter_warnings(batch.add_admitted_object(prepared(batch))),
@@ -241,7 +239,7 @@ async def replace_configuration(
     """Replace the scheduler's configuration, and respond with the new one. Raises Invalid."""
 
     def prepare() -> PreparedAdmission[ParsedConfiguration]:
-        return PreparedAdmission(lambda _: read_configuration(document), served.cluster.new_batch())
+        return PreparedAdmission(lambda _: read_configuration(document), _current_batch(served))
 
     prepared = await _prepare_in_thread(prepare, json_size(document))
     answer = await _submit_request(
@@ -259,6 +257,13 @@ def is_dry_run(values: list[str] | None) -> bool:
         if value != "All":
             raise BadRequest(f'dryRun: Unsupported value: "{value}": supported values: "All"')
     return bool(values)
+
+
+def _current_batch(served: ServedCluster) -> Batch:
+    """Return an empty batch on the newest durable State, which can be read without the lock."""
+    with served.cluster.lock:
+        served.cluster.refresh()
+        return served.cluster.new_batch()
 
 
 async def _prepare_in_thread(prepare: Callable[[], Prepared], size: int) -> Prepared:
