@@ -67,11 +67,11 @@ class HeaderLimitedConnection(HttpToolsProtocol):
             return False
         if self._is_in_body:
             return not self.pipeline and not self.cycle.response_started
-        return self.cycle is None or self.cycle.response_complete
+        return not self.cycle or self.cycle.response_complete
 
 
 def _encode_refusal() -> bytes:
     message = f"the request line and headers, or the trailers, are too large: limit is {MAX_HEADER_BYTES}"
     reply = error_response(RequestHeaderFieldsTooLarge(message))
     headers = b"".join(b"%b: %b\r\n" % header for header in reply.raw_headers)
-    return b"%b%bconnection: close\r\n\r\n%b" % (STATUS_LINE[reply.status_code], headers, reply.body)
+    return b"%b%bconnection: close\r\n\r\n%b" % (STATUS_LINE[reply.status_code], headers, bytes(reply.body))
