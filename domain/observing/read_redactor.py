@@ -1,11 +1,12 @@
 """Redacts the objects that are only read. The `FieldContent` of a field determines how it is redacted.
 
-Checks take causes from messages. So a message retains the words that Kubernetes writes, and each other word
-gets the pseudonym that it has as a name.
+Checks take causes from messages. So a message retains the words that Kubernetes writes, and its known counts
+and quantities. Each other word or number gets the pseudonym that it has as a name.
 """
 
 import re
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import EVENT
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, VerdictObserved
+from ganger.domain.redaction.message_numbers import KnownNumbers
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
@@ -67,10 +69,10 @@ _KINDS: Final = frozenset(
         *(f"{kind.lower()}s.{group}" for adapter in ADAPTERS for group, kind in adapter.kinds),
     }
 )
+_KEYS_WITH_COUNTS: Final = (GANG_MINIMUM, MIN_PARALLELISM)
 _KEYS_WITH_PUBLIC_VALUES: Final = frozenset(
     {
-        GANG_MINIMUM,
-        MIN_PARALLELISM,
+        *_KEYS_WITH_COUNTS,
         "pod-security.kubernetes.io/enforce",
         "pod-security.kubernetes.io/enforce-version",
         "training.kubeflow.org/replica-type",
@@ -95,9 +97,8 @@ _PUBLIC_KEYS: Final = _KEYS_WITH_PUBLIC_VALUES | {
 
 _TOKEN: Final = re.compile(r'"([^"]*)"|[^\s,;:=()\[\]{}"\'<>\\]+(?<!\.)')
 _PARTS: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[^./-]")
-_FIGURE: Final = re.compile(
-    r"-?\d{1,4}(?:\.\d+)?-?|\d+(?:\.\d+)?(?:[kmMGT]|[KMGTPE]i)|(?:\d+[hms])+|v1\.\d+|\d{1,5}/\d{1,5}"
-)
+_COUNT: Final = re.compile(r"-?[0-9]{1,9}")
+_KUBERNETES_VERSION: Final = re.compile(r"v1\.[0-9]{1,2}")
 _BEFORE_RESOURCE: Final = re.compile(r"^(?:requests\.|limits\.|count/|OutOf)")
 _NATIVE_RESOURCE: Final = re.compile(r"cpu|memory|(?:ephemeral-)?storage|hugepages-\d+[KMG]i")
 _POD_SECURITY_LEVEL: Final = re.compile(r"(?:baseline|restricted):(?:latest|v1\.\d+)")
@@ -105,6 +106,7 @@ _SCHEDULER_MESSAGE: Final = re.compile(r"\d+/\d+ nodes are available: | to appea
 """The forms of kube-scheduler's verdicts."""
 _REASON: Final = re.compile(r"[A-Z][A-Za-z]*")
 _VERSION: Final = re.compile(r"v\d+(?:(?:alpha|beta)\d+)?")
+_USER_AND_GROUP_IDS: Final = ("fsGroup", "runAsGroup", "runAsUser", "supplementalGroups")
 _STORAGE_CLASS_INFIX: Final = ".storageclass.storage.k8s.io/"
 _DEFAULT_ACCOUNT: Final = "default"
 """The ServiceAccount of a Pod that names none."""
@@ -180,8 +182,11 @@ class ReadRedactor(Redactor):
             return self._redact_published_policy(value)
         if key == REPLACED_SLICE and isinstance(value, str):
             return self._redact_object_key("Workload", value)
-        is_common = key in _KEYS_WITH_PUBLIC_VALUES and isinstance(value, str) and _is_kubernetes_word(value)
-        return value if is_common else super()._redact_label_value(key, value)
+        if key in _KEYS_WITH_COUNTS and isinstance(value, str) and _COUNT.fullmatch(value):
+            return value
+        if key in _KEYS_WITH_PUBLIC_VALUES and isinstance(value, str):
+            return value if _is_public_value(value) else self.name(value)
+        return super()._redact_label_value(key, value)
 
     def _redact_published_policy(self, text: str) -> str:
         """Return the valid settings on a scheduler's Lease, with a pseudonym for its holder."""
@@ -217,6 +222,8 @@ class ReadRedactor(Redactor):
             return [self._redact_by_field_rule(each, rule, field) for each in value]
         if isinstance(value, str):
             return self._redact_text_by_field_rule(value, rule, field)
+        if field in _USER_AND_GROUP_IDS and isinstance(value, int):
+            return min(value, 1)  # Pod Security asks only whether it is root
         if not isinstance(value, dict) or rule is FieldContent.PLAIN:
             return value
         if isinstance(rule, FieldContent):
@@ -295,9 +302,9 @@ class ReadRedactor(Redactor):
         return f"{self.name(storage_class)}{found}{rest}" if found else name
 
     def _redact_message(self, text: str) -> str:
-        return _TOKEN.sub(self._redact_message_word, text)
+        return _TOKEN.sub(partial(self._redact_message_word, KnownNumbers(text)), text)
 
-    def _redact_message_word(self, match: re.Match[str]) -> str:
+    def _redact_message_word(self, numbers: KnownNumbers, match: re.Match[str]) -> str:
         word, quoted = match[0], match[1]
         if quoted is not None:
             return word if _POD_SECURITY_LEVEL.fullmatch(quoted) else f'"{self._redact_image(quoted)}"'
@@ -306,7 +313,7 @@ class ReadRedactor(Redactor):
             return self.redact_label_key(word)
         if self._is_resource(word, before):
             return self._redact_resource_name(word)
-        if _is_kubernetes_word(word) or (word.isdecimal() and before.endswith("=")):
+        if _is_kubernetes_word(word) or numbers.has(match):
             return word
         kind, slash, name = word.partition("/")
         return f"{kind}/{self.name(name)}" if slash and kind in ("machine", "nodeclaim") else self.name(word)
@@ -339,8 +346,12 @@ def _has_reasons_in_message(verdict: VerdictObserved) -> bool:
     return is_of_queue or _SCHEDULER_MESSAGE.search(verdict.message) is not None
 
 
+def _is_public_value(value: str) -> bool:
+    return _is_kubernetes_word(value) or _KUBERNETES_VERSION.fullmatch(value) is not None
+
+
 def _is_kubernetes_word(word: str) -> bool:
-    """Return whether a word is a number or Kubernetes' own vocabulary, and so needs no redaction."""
-    if word in MESSAGE_WORDS or _FIGURE.fullmatch(word):
+    """Return whether a word is Kubernetes' own vocabulary, and so needs no redaction."""
+    if word in MESSAGE_WORDS:
         return True
     return not word.islower() and all(part.lower() in MESSAGE_WORDS for part in _PARTS.findall(word))
