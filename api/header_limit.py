@@ -8,7 +8,7 @@ can reach twice the limit.
 
 from typing import Any, Final
 
-from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
+from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol, RequestResponseCycle
 
 from ganger.api.errors import RequestHeaderFieldsTooLarge, error_response
 
@@ -67,7 +67,8 @@ class HeaderLimitedConnection(HttpToolsProtocol):
             return False
         if self._is_in_body:
             return not self.pipeline and not self.cycle.response_started
-        return not self.cycle or self.cycle.response_complete
+        previous: RequestResponseCycle | None = self.cycle
+        return previous is None or previous.response_complete
 
 
 def _encode_refusal() -> bytes:
