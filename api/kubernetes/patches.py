@@ -45,10 +45,11 @@ Change: TypeAlias = Callable[[dict[str, Any]], Any]
 
 @dataclass(frozen=True)
 class Patch:
-    """A parsed PATCH body: its text, and the function that applies it."""
+    """A parsed PATCH body: its text, and the function that applies it. A small patch can add only little."""
 
     text: str
     change: Change
+    is_small: bool
 
 
 async def read_patch(request: Request, kind: Kind) -> Patch:
@@ -60,12 +61,15 @@ async def read_patch(request: Request, kind: Kind) -> Patch:
     if media_type not in PATCH_TYPES:
         raise media_type_error(PATCH_TYPES, _NO_APPLY if media_type in _APPLY else "")
     body = await read_body(request)
+    is_short = len(body) < SMALL_BODY_BYTES
 
     def parse() -> Patch:
-        change = _parse_patch(parse_json_value(body, "error decoding patch"), media_type, kind)
-        return Patch(body.decode("utf-8-sig"), change)
+        patch = parse_json_value(body, "error decoding patch")
+        change = _parse_patch(patch, media_type, kind)
+        has_copies = media_type == JSON_PATCH and any(step["op"] == "copy" for step in patch)
+        return Patch(body.decode("utf-8-sig"), change, is_small=is_short and not has_copies)
 
-    return parse() if len(body) < SMALL_BODY_BYTES else await read_in_thread(parse)
+    return parse() if is_short else await read_in_thread(parse)
 
 
 def _parse_patch(patch: Any, media_type: str, kind: Kind) -> Change:

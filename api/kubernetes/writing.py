@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -31,9 +32,12 @@ from ganger.worker.requests import RequestReply
 
 Prepared = TypeVar("Prepared")
 
-_FOR_SMALL_BODIES: Final = ThreadPoolExecutor(2, "admission")
-_FOR_LARGE_BODIES: Final = ThreadPoolExecutor(1, "large-admission")
-"""Threads for admission before the cluster's lock. Large bodies wait only for each other."""
+_EARLY_ADMISSION: Final = ThreadPoolExecutor(2, "admission")
+"""Threads that admit large objects before the cluster's lock. Each of them can need much memory."""
+
+
+class _LargeObject(Exception):
+    """The stored object is too large to admit its update under the cluster's lock."""
 
 
 class Preconditions(msgspec.Struct, frozen=True, rename="camel"):
@@ -142,12 +146,11 @@ async def create(
         batch = _current_batch(served)
         return PreparedAdmission(batch.admission_of_new_object(manifest, namespace=namespace), batch)
 
-    size = json_size(manifest)
-    if size < SMALL_BODY_BYTES:  # a change of thread would cost more than its admission
+    if json_size(manifest) < SMALL_BODY_BYTES:  # a change of thread would cost more than its admission
         unknown.reject_unknown_if_strict(manifest)
         prepared = None
     else:
-        prepared = await _prepare_in_thread(prepare, size)
+        prepared = await _prepare_in_thread(prepare)
     answer = await _submit_request(
         served,
         lambda batch: unknown.filter_warnings(batch.create(manifest, namespace=namespace, prepared=prepared)),
@@ -164,23 +167,32 @@ async def replace(
     name: str,
     change: Change,
     *,
-    size: int,
+    is_small: bool,
     status: bool,
     dry_run: bool,
 ) -> Response:
     """Update an object, or only its status, and respond with the result. Raises a subclass of Refused.
 
-    `size` is that of the request's body, in bytes.
+    `is_small` is true if `change` adds less than `SMALL_BODY_BYTES` to the object.
     """
     resource = unknown.resource
     replacing = ReplaceRequest(namespace, name, change, unknown, status=status)
-    prepared = await _prepare_in_thread(lambda: PreparedAdmission(replacing, _current_batch(served)), size)
-    answer = await _submit_request(
-        served,
-        lambda batch: unknown.filter_warnings(batch.add_admitted_object(prepared(batch))),
-        about=_format_object_reference(resource, namespace, name),
-        dry_run=dry_run,
-    )
+
+    async def submit(admission: Admission) -> RequestReply:
+        return await _submit_request(
+            served,
+            lambda batch: unknown.filter_warnings(batch.add_admitted_object(admission(batch))),
+            about=_format_object_reference(resource, namespace, name),
+            dry_run=dry_run,
+        )
+
+    answer = None
+    if is_small:
+        with suppress(_LargeObject):
+            answer = await submit(partial(replacing, only_if_small=True))
+    if answer is None:
+        prepared = await _prepare_in_thread(lambda: PreparedAdmission(replacing, _current_batch(served)))
+        answer = await submit(prepared)
     if answer.shown is None:  # it was deleted with its last finalizer
         return json_reply(resource.with_type_meta(replacing.manifest), warnings=answer.outcome.warnings)
     if dry_run:  # `kubectl diff` compares the answer with the object
@@ -241,7 +253,7 @@ async def replace_configuration(
     def prepare() -> PreparedAdmission[ParsedConfiguration]:
         return PreparedAdmission(lambda _: read_configuration(document), _current_batch(served))
 
-    prepared = await _prepare_in_thread(prepare, json_size(document))
+    prepared = await _prepare_in_thread(prepare)
     answer = await _submit_request(
         served,
         lambda batch: batch.set_configuration(prepared(batch)),
@@ -266,9 +278,8 @@ def _current_batch(served: ServedCluster) -> Batch:
         return served.cluster.new_batch()
 
 
-async def _prepare_in_thread(prepare: Callable[[], Prepared], size: int) -> Prepared:
-    threads = _FOR_SMALL_BODIES if size < SMALL_BODY_BYTES else _FOR_LARGE_BODIES
-    return await asyncio.get_running_loop().run_in_executor(threads, prepare)
+async def _prepare_in_thread(prepare: Callable[[], Prepared]) -> Prepared:
+    return await asyncio.get_running_loop().run_in_executor(_EARLY_ADMISSION, prepare)
 
 
 async def _submit_request(
@@ -306,12 +317,14 @@ class ReplaceRequest:
         self._unknown = unknown
         self._status = status
 
-    def __call__(self, view: RequestView) -> admit.Admitted:
+    def __call__(self, view: RequestView, *, only_if_small: bool = False) -> admit.Admitted:
         kind = self._resource.kind
         key = kind.key_of(self._namespace, self._name)
         current = view.read(kind.name, key)
         if current is None:
             raise not_found_error(kind, self._name)
+        if only_if_small and json_size(current.stored) >= SMALL_BODY_BYTES:
+            raise _LargeObject
         changed = self._change(self._resource.with_type_meta(current.shown))
         if not isinstance(changed, dict):
             raise BadRequest("error decoding patch: the result is not an object")

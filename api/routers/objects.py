@@ -9,7 +9,7 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.bodies import MEDIA_TYPES, json_size, parse_body_object, read_manifest
+from ganger.api.bodies import MEDIA_TYPES, SMALL_BODY_BYTES, json_size, parse_body_object, read_manifest
 from ganger.api.clusters import AnyCluster, ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import (
     LARGE_LIST_SIZE,
@@ -235,13 +235,14 @@ def _add_put_and_patch_routes(
         options: WriteQuery,
         change: Change,
         patch: str | None,
-        size: int,
+        *,
+        is_small: bool,
     ) -> Response:
         unknown = FieldValidation(resource, parse_field_validation(options.field_validation), patch)
         dry = writing.is_dry_run(options.dry_run)
         place = _path_namespace(request)
         return await writing.replace(
-            served, unknown, place, name, change, size=size, status=status, dry_run=dry
+            served, unknown, place, name, change, is_small=is_small, status=status, dry_run=dry
         )
 
     @router.put(
@@ -253,7 +254,8 @@ def _add_put_and_patch_routes(
     async def replace(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         manifest = await read_manifest(request, kind, resource.api_version)
         change = make_put_transform(manifest, name)
-        return await apply_change(request, served, name, options, change, None, json_size(manifest))
+        is_small = json_size(manifest) < SMALL_BODY_BYTES
+        return await apply_change(request, served, name, options, change, None, is_small=is_small)
 
     @router.patch(
         path,
@@ -263,7 +265,9 @@ def _add_put_and_patch_routes(
     )
     async def patch(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         patch = await read_patch(request, kind)
-        return await apply_change(request, served, name, options, patch.change, patch.text, len(patch.text))
+        return await apply_change(
+            request, served, name, options, patch.change, patch.text, is_small=patch.is_small
+        )
 
 
 def _path_namespace(request: Request) -> str | None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ganger.api.bodies import MAX_BODY_BYTES
+from ganger.api.bodies import MAX_BODY_BYTES, SMALL_BODY_BYTES
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, _parse_patch
 from ganger.api.kubernetes.strategic_merge import MAX_SAME_KEY
 from ganger.domain.admission import faults
@@ -97,10 +97,11 @@ def test_strict_validation_lists_only_the_first_unknown_fields(api: Api) -> None
 
 
 def test_large_objects_and_patches_are_validated_before_the_lock(api: Api, error_threads: list[str]) -> None:
-    api.post(PODS, pod("p"))
+    api.post(PODS, pod("p") | {"a": "x" * SMALL_BODY_BYTES}, pod("small"))
+    assert send_patch(api, MERGE_PATCH, {"spec": {"tolerations": EMPTY}}, f"{PODS}/small").status_code == 422
     assert api.client.post(PODS, json=pod_with(nodeSelector=BAD_NAMES)).status_code == 422
     assert send_patch(api, MERGE_PATCH, {"spec": {"tolerations": [{}]}}).status_code == 422
-    assert {name.rpartition("_")[0] for name in error_threads} == {"large-admission", "admission"}
+    assert {name.rpartition("_")[0] for name in error_threads} == {"admission"}
 
 
 def test_a_prepared_admission_is_repeated_only_if_what_it_read_has_changed(api: Api) -> None:
