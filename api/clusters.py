@@ -14,6 +14,7 @@ from fastapi import Depends, Request
 
 from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.errors import bad_value_error
+from ganger.api.kubernetes.list_cache import ListCache
 from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
@@ -65,6 +66,7 @@ class ServedCluster:
     pages: PageCache
     examinations: ExaminationCache = field(default_factory=ExaminationCache)
     past_harm: PastHarm = field(default_factory=PastHarm)
+    lists: ListCache = field(default_factory=ListCache)
     user: str | None = None
 
     def as_user(self, user: str | None) -> "ServedCluster":

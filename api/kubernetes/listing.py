@@ -7,23 +7,32 @@ import base64
 import binascii
 import copy
 import re
-from collections.abc import Iterator, Mapping
+from bisect import bisect_right
+from collections.abc import Hashable, Iterator, Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass
 from itertools import islice
+from operator import attrgetter
 from typing import Any
 
 import msgspec
 
 from ganger.api.errors import bad_value_error
+from ganger.api.kubernetes.list_cache import Candidates, ListCache, Values
 from ganger.domain.admission import label_selectors
 from ganger.domain.admission.label_selectors import LabelSelector, SelectorRequirement, matches_labels
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.budgets import BudgetCounts
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import Visible, pdb_statuses_of, visible_records_of
+from ganger.worker.object_views import (
+    SystemClass,
+    Visible,
+    pdb_statuses_of,
+    shown_nominated_node,
+    visible_records_of,
+)
 
 FieldSelector = tuple[SelectorRequirement, ...]
 
@@ -58,6 +67,9 @@ _FIELDS = {
         "type",
     ),
 }
+
+_LABELS = "metadata.labels"
+_KEY = attrgetter("key")
 
 _DEFAULTS = {"spec.unschedulable": "false"}
 _FIELD_ALIASES = {"source": "reportingComponent"}
@@ -170,81 +182,135 @@ def list_objects(
     *,
     state: State | None = None,
     now: int | None = None,
-    limit: int | None = None,
-    resume: ContinueToken | None = None,
+    cache: ListCache | None = None,
 ) -> ListPage:
-    """Return one page of the objects that match a selection, from the current or a past state."""
-    if now is None:
-        now = cluster.clock.now() if state is None else state.at
-    after = "" if resume is None else resume.key
-    records, counts, position = _snapshot_candidate_records(cluster, selection, state, now, after)
-    shown = _selected_manifests(cluster, selection, records, counts)
-    if limit is None:
-        return ListPage(list(shown), position)
-    items = list(islice(shown, limit))
-    if next(shown, None) is None:
-        return ListPage(items, position)
-    last = items[-1]["metadata"]
-    key = selection.kind.key_of(last.get("namespace"), last["name"])
-    filtered = selection.labels or selection.fields
-    return ListPage(
-        items, position, ContinueToken(position, key, now), None if filtered else len(records) - limit
-    )
+    """Return all objects that match a selection, from the current or a past state."""
+    lister = Lister(cluster, selection, cache or ListCache())
+    return lister.page(lister.copy_candidates(state, now))
 
 
-def _snapshot_candidate_records(
-    cluster: Cluster, selection: Selection, state: State | None, now: int, after: str
-) -> tuple[list[Visible], Mapping[str, BudgetCounts], int]:
-    """Return copies of the records that may match, their PDB counts, and the log position.
+class Lister:
+    """Lists the objects of one selection in two steps.
 
-    They are copied so that the scheduler need not wait while their manifests are read.
+    First it copies the records that may match, so that the scheduler need not wait while manifests are read.
+    Then it renders the records of a page, and tests the whole selection. To render is slow. So the first step
+    tests each value that the State has, and each value that an earlier list has read from the same manifest.
     """
-    if state is not None:
-        return *_copy_matching_records(cluster, state, now, selection, after), state.position
-    with cluster.lock:
-        cluster.refresh()
-        return *_copy_matching_records(cluster, None, now, selection, after), cluster.state.position
+
+    def __init__(self, cluster: Cluster, selection: Selection, cache: ListCache) -> None:
+        self._cluster = cluster
+        self._selection = selection
+        self._remembered = cache.selected_values
+
+    def copy_candidates(
+        self, state: State | None, now: int | None, *, state_if_more_than: int | None = None
+    ) -> Candidates:
+        """Copy the records that may match, from a past `state` or else from the current State.
+
+        If there are more than `state_if_more_than`, the result also has a State that does not change.
+        """
+        cluster, kind = self._cluster, self._selection.kind
+        if now is None:
+            now = cluster.clock.now() if state is None else state.at
+        with cluster.lock if state is None else nullcontext():
+            if state is None:
+                cluster.refresh()
+            then = state or cluster.state
+            records = [copy.copy(cluster.record_as_of(each, then, now)) for each in self._preselect(then)]
+            counts = pdb_statuses_of(then, kind.name, [record.key for record in records])
+            kept = None
+            if state_if_more_than is not None and len(records) > state_if_more_than:
+                kept = state or then.fork(share_pods=False)
+            position = then.position
+        records.sort(key=_KEY)
+        return Candidates(records, counts, position, now, kept)
+
+    def page(self, candidates: Candidates, *, after: str = "", limit: int | None = None) -> ListPage:
+        """Return the first `limit` matching objects whose keys follow `after`."""
+        selection, position = self._selection, candidates.position
+        start = bisect_right(candidates.records, after, key=_KEY)
+        shown = self._matching_objects(candidates, start, limit)
+        if limit is None:
+            return ListPage(list(shown), position)
+        items = list(islice(shown, limit))
+        if next(shown, None) is None:
+            return ListPage(items, position)
+        last = items[-1]["metadata"]
+        key = selection.kind.key_of(last.get("namespace"), last["name"])
+        is_filtered = bool(selection.labels or selection.fields)
+        remaining = None if is_filtered else len(candidates.records) - start - limit
+        return ListPage(items, position, ContinueToken(position, key, candidates.now), remaining)
+
+    def _preselect(self, state: State) -> list[Visible]:
+        selection = self._selection
+        prefix = "" if selection.namespace is None else f"{selection.namespace}/"
+        every = visible_records_of(state, selection.kind.name)
+        records = [record for key, record in every.items() if key.startswith(prefix)]
+        for requirement in selection.fields:
+            records = [each for each in records if self._may_match_field(each, requirement)]
+        if selection.labels:
+            records = [each for each in records if self._may_match_labels(state, each)]
+        return records
+
+    def _may_match_field(self, record: Visible, requirement: SelectorRequirement) -> bool:
+        value = _field_in_record(record, requirement.key)
+        if value is not None:
+            return requirement.test(value)
+        values = self._remembered.get(self._version_of(record, requirement.key))
+        return values is None or requirement.test(values[requirement.key])
+
+    def _may_match_labels(self, state: State, record: Visible) -> bool:
+        labels: Values | None
+        if isinstance(record, Pod):
+            labels = dict(record.labels)
+        elif isinstance(record, NodeRecord):
+            labels = state.nodes.facts(record.key).labels
+        else:
+            labels = self._remembered.get(self._version_of(record, _LABELS))
+        return labels is None or matches_labels(self._selection.labels, labels)
+
+    def _matching_objects(
+        self, candidates: Candidates, start: int, limit: int | None
+    ) -> Iterator[dict[str, Any]]:
+        """Render the records from `start` on. One more than `limit` mostly shows whether a page follows."""
+        records = candidates.records
+        likely_end = len(records) if limit is None else start + limit + 1
+        for part in (slice(start, likely_end), slice(likely_end, None)):
+            wanted = records[part]
+            rendered = self._cluster.render_records(wanted, candidates.counts)
+            for record, shown in zip(wanted, rendered, strict=True):
+                self._remember_selected_values(record, shown)
+                if matches_selection(self._selection, shown):
+                    yield shown
+
+    def _remember_selected_values(self, record: Visible, shown: Mapping[str, Any]) -> None:
+        if self._selection.labels and not isinstance(record, Pod | NodeRecord):
+            self._remembered.put(self._version_of(record, _LABELS), shown["metadata"].get("labels") or {})
+        for requirement in self._selection.fields:
+            field = requirement.key
+            if _field_in_record(record, field) is None:
+                self._remembered.put(
+                    self._version_of(record, field), {field: _field_value_as_text(shown, field)}
+                )
+
+    def _version_of(self, record: Visible, field: str) -> Hashable:
+        """Return the key under which the value of a field is remembered until the object changes."""
+        manifest = record.key if isinstance(record, SystemClass) else record.manifest
+        return self._cluster.log, manifest, record.revision, field
 
 
-def _copy_matching_records(
-    cluster: Cluster, state: State | None, now: int, selection: Selection, after: str
-) -> tuple[list[Visible], Mapping[str, BudgetCounts]]:
-    prefix = "" if selection.namespace is None else f"{selection.namespace}/"
-    then = state or cluster.state
-    records = [
-        copy.copy(cluster.record_as_of(record, state, now))
-        for key, record in visible_records_of(then, selection.kind.name).items()
-        if key > after and key.startswith(prefix) and _may_match_fields(selection.fields, record)
-    ]
-    records.sort(key=lambda record: record.key)
-    return records, pdb_statuses_of(then, selection.kind.name, [record.key for record in records])
-
-
-def _may_match_fields(fields: FieldSelector, record: Visible) -> bool:
-    """Prefilter by name, node and phase: return False if the record cannot match the field selector."""
-    for requirement in fields:
-        match requirement.key:
-            case "metadata.name":
-                value: str | None = record.key.rpartition("/")[2]
-            case "spec.nodeName" if isinstance(record, Pod):
-                value = record.bound_to
-            case "status.phase" if isinstance(record, Pod):
-                value = record.phase
-            case _:
-                continue
-        if not requirement.test(value):
-            return False
-    return True
-
-
-def _selected_manifests(
-    cluster: Cluster, selection: Selection, records: list[Visible], counts: Mapping[str, BudgetCounts]
-) -> Iterator[dict[str, Any]]:
-    for shown in cluster.render_records(records, counts):
-        if matches_selection(selection, shown):
-            yield shown
-
-
-# Validation of the parameters of a list or a watch, with Kubernetes' texts.
-#
-# Source: k8s.io/apimachinery 1.37, ValidateListOptions.
+def _field_in_record(record: Visible, field: str) -> str | None:
+    """Return the value of a field as the rendered object has it; None if only its manifest can tell."""
+    match field:
+        case "metadata.name":
+            return record.key.rpartition("/")[2]
+        case "metadata.namespace" if "/" in record.key:
+            return record.key.partition("/")[0]
+        case "spec.nodeName" if isinstance(record, Pod):
+            return record.bound_to or ""
+        case "status.phase" if isinstance(record, Pod):
+            return record.phase
+        case "status.nominatedNodeName" if isinstance(record, Pod):
+            return shown_nominated_node(record) or ""
+        case _:
+            return None

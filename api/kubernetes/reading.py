@@ -3,17 +3,20 @@
 Source of the rules and their texts: k8s.io/apimachinery 1.37, ValidateListOptions.
 """
 
+from collections.abc import Hashable
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from pydantic import BaseModel, Field
 
+from ganger.api.clusters import ServedCluster
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.listing import (
+    Lister,
     ListPage,
     Selection,
     decode_continue_token,
     encode_continue_token,
-    list_objects,
     parse_field_selector,
     parse_label_selector,
 )
@@ -81,9 +84,6 @@ class StateAndTime(NamedTuple):
 
 def resolve_state_and_time(cluster: Cluster, query: GetQuery) -> StateAndTime:
     """Return the State and time that a GET selects. Raises BadRequest, or Expired for a future version."""
-    if isinstance(query, ListQuery) and query.resume:
-        resume = decode_continue_token(query.resume)
-        return StateAndTime(cluster.state_at(resume.position), resume.now)
     exact = isinstance(query, ListQuery) and query.resource_version_match == "Exact"
     then = requested_moment(cluster, query.at, query.resource_version, exact=exact)
     return StateAndTime() if then is None else StateAndTime(cluster.state_at(then.position), then.now)
@@ -105,16 +105,47 @@ def get_object(
     return resource.with_type_meta(shown)
 
 
-def list_response_body(
-    cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, view: StateAndTime
-) -> dict[str, Any]:
-    """Build the body of a list response, such as a `PodList`. Raises BadRequest."""
-    selection = parse_selection(resource, namespace, query)
-    resume = decode_continue_token(query.resume) if query.resume else None
-    page = list_objects(
-        cluster, selection, state=view.state, now=view.now, limit=query.limit or None, resume=resume
-    )
-    return page_to_list_body(page, resource)
+def read_list_page(
+    served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery, *, needs_state: bool
+) -> tuple[ListPage, StateAndTime]:
+    """Return one page of a list, with its time. Raises BadRequest or Expired.
+
+    With `needs_state`, a page that is not about the present comes with its State. The objects of a paged list
+    are kept until its last page, since the State of the first page would have to be folded again.
+    """
+    cluster, kept = served.cluster, served.lists.paged_objects
+    lister = Lister(cluster, parse_selection(resource, namespace, query), served.lists)
+    limit = query.limit or None
+    key_at = partial(paged_list_key, cluster, resource, namespace, query)
+    if query.resume:
+        resume = decode_continue_token(query.resume)
+        is_pruned = resume.position < cluster.log.position_before_start()
+        candidates = None if is_pruned else kept.get(key_at(resume.position, resume.now))
+        if candidates is None or (needs_state and candidates.state is None):
+            state = cluster.state_at(resume.position)
+            candidates = lister.copy_candidates(state, resume.now)._replace(
+                state=state if needs_state else None
+            )
+        page = lister.page(candidates, after=resume.key, limit=limit)
+        view = StateAndTime(candidates.state, resume.now)
+    else:
+        view = resolve_state_and_time(cluster, query)
+        candidates = lister.copy_candidates(*view, state_if_more_than=limit if needs_state else None)
+        page = lister.page(candidates, limit=limit)
+    key = key_at(candidates.position, candidates.now)
+    if page.resume is None:
+        kept.discard(key)
+    else:
+        kept.put(key, candidates)
+    return page, view
+
+
+def paged_list_key(
+    cluster: Cluster, resource: Resource, namespace: str | None, query: Selectors, position: int, now: int
+) -> Hashable:
+    """Return what the pages of one list have in common. A token can come back with any path and selectors."""
+    selectors = query.label_selector, query.field_selector
+    return cluster.log, resource.kind.qualified_name, namespace, selectors, position, now
 
 
 def parse_selection(resource: Resource, namespace: str | None, query: Selectors) -> Selection:

@@ -95,7 +95,7 @@ def _start_position(cluster: Cluster, position: int) -> int:
 
 def _initial_events_and_position(served: ServedCluster, wanted: Watch, query: ListQuery) -> tuple[bytes, int]:
     """Encode an ADDED event for each object, and return them with the list's position."""
-    page = list_objects(served.cluster, wanted.selection)
+    page = list_objects(served.cluster, wanted.selection, cache=served.lists)
     lines = encode_watch_events([("ADDED", manifest) for manifest in page.items], wanted)
     if query.send_initial_events and wanted.bookmarks:
         lines += encode_bookmark(wanted.resource, page.position, {INITIAL_EVENTS_END: "true"})

@@ -1,5 +1,6 @@
 """The routes of Kubernetes Events, in both of their APIs. They can only be read."""
 
+from bisect import bisect_right
 from collections.abc import Callable
 from functools import cache
 from typing import Annotated, Any
@@ -25,6 +26,7 @@ from ganger.api.kubernetes.reading import (
     ListQuery,
     StateAndTime,
     page_to_list_body,
+    paged_list_key,
     requested_moment,
     validate_list_options,
 )
@@ -58,7 +60,7 @@ def _build_router(resource: Resource) -> APIRouter:
     ) -> Response:
         _validate_list_query(query)
         then = moment_from_query(served.cluster, query)
-        found = _list_events(served.cluster, resource, namespace, query, then)
+        found = _list_events(served, resource, namespace, query, then)
         return TableFormat(request).list_reply(served.cluster, resource, found, StateAndTime(now=then.now))
 
     @router.get(
@@ -115,25 +117,43 @@ def _get_event(
 
 
 def _list_events(
-    cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, then: Moment
+    served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery, then: Moment
 ) -> dict[str, Any]:
     """Return an `EventList` as of the given moment, sorted by namespace and name. Raises BadRequest.
 
-    It has the Events of the last hour, or all Events of a Pod if the field selector names one.
+    It has the Events of the last hour, or all Events of a Pod if the field selector names one. Those of a
+    paged list are kept until its last page.
     """
+    cluster, kept = served.cluster, served.lists.paged_events
+    key = paged_list_key(cluster, resource, namespace, query, *then)
+    events = kept.get(key) or _selected_events(cluster, resource, namespace, query, then)
+    after = decode_continue_token(query.resume).key if query.resume else ""
+    start = bisect_right(events, after, key=_event_key)
+    end = start + query.limit if query.limit else len(events)
+    items = list(map(_event_formatter(resource), events[start:end]))
+    if end >= len(events):
+        kept.discard(key)
+        return page_to_list_body(ListPage(items, then.position), resource)
+    kept.put(key, events)
+    resume = ContinueToken(then.position, _event_key(events[end - 1]), then.now)
+    is_filtered = bool(query.label_selector or query.field_selector)
+    remaining = None if is_filtered else len(events) - end
+    return page_to_list_body(ListPage(items, then.position, resume, remaining), resource)
+
+
+def _selected_events(
+    cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, then: Moment
+) -> list[KubeEvent]:
     labels = parse_label_selector(query.label_selector)
     fields = parse_field_selector(query.field_selector, resource.kind.qualified_name)
-    resume = decode_continue_token(query.resume) if query.resume else None
-    form = _event_formatter(resource)
-    shown = [
-        manifest
-        for event in sorted(_candidate_events(cluster, resource, namespace, fields, then), key=_event_key)
-        if (resume is None or _event_key(event) > resume.key)
-        and namespace in (None, event.namespace)
-        and matches_labels(labels, {})
-        and matches_field_selector(fields, manifest := form(event))
-    ]
-    return page_to_list_body(_paginate(shown, then, query.limit, counted=not (labels or fields)), resource)
+    if not matches_labels(labels, {}):
+        return []
+    candidates = _candidate_events(cluster, resource, namespace, fields, then)
+    events = [each for each in candidates if namespace in (None, each.namespace)]
+    if fields:
+        form = _event_formatter(resource)
+        events = [each for each in events if matches_field_selector(fields, form(each))]
+    return sorted(events, key=_event_key)
 
 
 def _candidate_events(
@@ -146,14 +166,6 @@ def _candidate_events(
     if name and place:
         return events_about_pod(cluster, f"{place}/{name}", until=then.position)
     return recent_events(cluster, now=then.now, until=then.position)
-
-
-def _paginate(shown: list[dict[str, Any]], then: Moment, limit: int, *, counted: bool) -> ListPage:
-    if not limit or len(shown) <= limit:
-        return ListPage(shown, then.position)
-    last = shown[limit - 1]["metadata"]
-    resume = ContinueToken(then.position, f"{last['namespace']}/{last['name']}", then.now)
-    return ListPage(shown[:limit], then.position, resume, len(shown) - limit if counted else None)
 
 
 def _event_formatter(resource: Resource) -> Callable[[KubeEvent], dict[str, Any]]:

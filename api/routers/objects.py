@@ -25,8 +25,9 @@ from ganger.api.kubernetes.reading import (
     ListQuery,
     Selectors,
     get_object,
-    list_response_body,
+    page_to_list_body,
     parse_selection,
+    read_list_page,
     resolve_state_and_time,
     validate_list_options,
 )
@@ -37,6 +38,7 @@ from ganger.api.kubernetes.watch_start import watch_reply
 from ganger.api.kubernetes.writing import make_put_transform, parse_delete_options
 from ganger.api.schemas import Object, ObjectList, openapi_responses
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
+from ganger.tables.table_facts import table_needs_cluster_state
 
 _SCHEMAS = {JSON_PATCH: {"type": "array", "items": {"type": "object"}}}
 """Schemas of bodies that are not objects."""
@@ -153,9 +155,9 @@ def _list_or_watch(
     if query.watch:
         return watch_reply(served, resource, namespace, query, tables)
     validate_list_options(query)
-    view = resolve_state_and_time(served.cluster, query)
-    listed = list_response_body(served.cluster, resource, namespace, query, view)
-    return tables.list_reply(served.cluster, resource, listed, view)
+    needs_state = tables.wanted and table_needs_cluster_state(resource.kind)
+    page, view = read_list_page(served, resource, namespace, query, needs_state=needs_state)
+    return tables.list_reply(served.cluster, resource, page_to_list_body(page, resource), view)
 
 
 def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str) -> None:

@@ -36,3 +36,8 @@ class BoundedStore(Generic[Value]):
             while self._size > self._most:
                 _, oldest = self._oldest_first.popitem(last=False)
                 self._size -= self._size_of(oldest)
+
+    def discard(self, key: Hashable) -> None:
+        with self._lock:
+            if key in self._oldest_first:
+                self._size -= self._size_of(self._oldest_first.pop(key))

@@ -239,10 +239,8 @@ def as_api_object(
             shown["spec"].setdefault("schedulingGroup", {"podGroupName": record.group.partition("/")[2]})
         status = shown["status"]
         status.pop("nominatedNodeName", None)
-        if record.nominated is not None:
-            status["nominatedNodeName"] = record.nominated
-        elif record.assumed is not None:
-            status["nominatedNodeName"] = record.node
+        if (nominated := shown_nominated_node(record)) is not None:
+            status["nominatedNodeName"] = nominated
         if (made := record.exceptions.extended_claim) is not None:
             status["extendedResourceClaimStatus"] = extended_claim_status(record.spec.extended, made)
         ours = _pod_conditions(record)
@@ -261,6 +259,13 @@ def as_api_object(
             "expectedPods": count.expected,
         }
     return shown
+
+
+def shown_nominated_node(pod: Pod) -> str | None:
+    """Return a Pod's `status.nominatedNodeName`: its nominated node, or the node on which it is assumed."""
+    if pod.nominated is not None:
+        return pod.nominated
+    return None if pod.assumed is None else pod.node
 
 
 def _pod_conditions(pod: Pod) -> list[dict[str, Any]]:
