@@ -145,6 +145,22 @@ class UserAccess:
         """Each right that was asked about so far, and whether the user has it."""
         return self._answers.copy()
 
+    @property
+    def sharing_group(self) -> str | None:
+        """Users who see all namespaces can share results. A tenant shares only with its own requests."""
+        return None if self.sees_all else self.user
+
+    def may_share_result_of(self, other: "UserAccess") -> bool:
+        """Compare each right on which a result for `other` has depended so far. It can block.
+
+        Two tokens of one user can have different rights, and rights can change.
+        """
+        if self.sharing_group != other.sharing_group:
+            return False
+        if self.sees_all:
+            return True
+        return all(self.has_right(right) == has for right, has in other.right_checks_so_far().items())
+
     def rights_granted_so_far(self) -> list[Right]:
         return [right for right, has in self.right_checks_so_far().items() if has]
 

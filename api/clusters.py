@@ -19,6 +19,7 @@ from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.pages.page_cache import PageCache
+from ganger.api.shared_results import SharedResults
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.tenants.read_names import ReadNames
 from ganger.audit.rejection_causes.examination import ExaminationCache
@@ -103,6 +104,7 @@ class Clusters:
         self.verifier = BackgroundVerifier(store)
         self.metrics.current.register(DamageMetrics(self.verifier))
         self.searches = SharedSearches()
+        self.results = SharedResults()
         self.indexes_names = False
         self.names: dict[str, ReadNames] = {}
         """By cluster, the index with which answers to tenants are filtered; see `index_names`."""

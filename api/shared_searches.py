@@ -86,19 +86,9 @@ class SharedSearch:
     on_end: set[Callable[[], object]] = field(default_factory=set)
 
     def is_for(self, question: Question) -> bool:
-        """Compare the parameters, and each right that the search has depended on so far. It can block.
-
-        Two tokens of one user can have different rights, and rights can change during a search.
-        """
+        """Compare the parameters, and each right that the search has depended on so far. It can block."""
         own = self.question
-        if not own.has_parameters_of(question):
-            return False
-        if own.access.sees_all or question.access.sees_all:
-            return own.access.sees_all and question.access.sees_all
-        if own.access.user != question.access.user:
-            return False
-        checked = own.access.right_checks_so_far()
-        return all(question.access.has_right(right) == has for right, has in checked.items())
+        return own.has_parameters_of(question) and question.access.may_share_result_of(own.access)
 
 
 class SharedSearches:

@@ -254,10 +254,11 @@ class PageFrame:
         try:
             return await run_in_question_slot(self._request, render_part)
         except GangerError as error:
-            await handle_ganger_error(self._request, error)  # logs errors of the server
-            return render_template(
-                template, self._values | await _redacted_error_values(self._request, error)
-            )
+            return await self.render_failed_part(template, error)
+
+    async def render_failed_part(self, template: str, error: GangerError) -> str:
+        await handle_ganger_error(self._request, error)  # logs errors of the server
+        return render_template(template, self._values | await _redacted_error_values(self._request, error))
 
 
 def render_stateless_page(request: Request, template: str, **values: object) -> Response:

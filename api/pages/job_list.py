@@ -2,25 +2,28 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Annotated, Final, Literal, NamedTuple
 
 from fastapi import Request
 from pydantic import BaseModel, Field, StringConstraints
 
-from ganger.api.access import Right, user_access_of
+from ganger.api.access import user_access_of
 from ganger.api.clusters import ServedCluster
 from ganger.api.pages.frame import At, PageFrame
 from ganger.api.pages.gantt import longest_waits_template_values
 from ganger.api.pages.key_figures import KeyFigure, cluster_usage_figures
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.routers.why import visible_unstarted_jobs
+from ganger.api.shared_results import MAX_AGE_US, Computed, SharedQuestion, SharedResults
 from ganger.domain.describing.contention import pod_start_time
+from ganger.domain.errors import GangerError
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_duration
-from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import by_count, format_gpus, gpu_noun
 from ganger.domain.state.state import State
 from ganger.why.case.case import Case
@@ -32,9 +35,6 @@ JOBS_PER_PAGE: Final = 50
 
 RUNNING: Final = "running"
 """The value of `cause` for the jobs that have none."""
-
-_CACHE_TTL_US: Final = 120 * SECOND
-"""For so long, other pages and orders of the list use the last check."""
 
 
 class JobsQuery(BaseModel):
@@ -66,9 +66,6 @@ class _JobListRow(NamedTuple):
     @property
     def waits(self) -> bool:
         return self.cause is not None and not self.is_idle
-
-    def with_age_increased(self, time: int) -> "_JobListRow":
-        return self if self.age is None else self._replace(age=self.age + time)
 
     @property
     def gpu_figure(self) -> str:
@@ -116,31 +113,46 @@ ORDERS: Final[Mapping[str, Callable[[_JobListRow], tuple[float | str, ...]]]] = 
 
 
 class _CheckedJobs(NamedTuple):
-    """The cached diagnosis of all jobs, with their table rows.
-
-    The rows' ages are as of the diagnosis. The result is valid only for users with the same access rights.
-    """
+    """The diagnosis of all jobs, with their table rows. The rows' ages are as of the diagnosis."""
 
     jobs: UnstartedJobs
     rows: Sequence[_JobListRow]
     usage: Sequence[KeyFigure]
-    rights: Mapping[Right, bool]
 
 
 class JobListPage:
     """Computes the template values of the home page: the job list first, then the longest waits."""
 
     def __init__(
-        self, request: Request, served: ServedCluster, page: PageFrame, query: JobsQuery, state: State
+        self,
+        request: Request,
+        served: ServedCluster,
+        results: SharedResults,
+        page: PageFrame,
+        query: JobsQuery,
+        state: State,
     ) -> None:
         self._request, self._served, self._page, self._query = request, served, page, query
+        self._results = results
         self._state = state
         self._nothing_waits = False
+        past = None if query.at is None else page.moment
+        parameters = "first page", query.namespace, past
+        self._question = SharedQuestion(served.cluster.log, parameters, user_access_of(request), page.moment)
 
-    def job_list_values(self) -> dict[str, object]:
+    async def render_job_list(self) -> str:
+        """Render `job_list.html`. A reader with a time limit does not wait for a reader without one."""
+        line = self._question.key, self._query.check
+        try:
+            async with self._results.turn(self._request, line):
+                return await self._page.render_slow_part("job_list.html", self._job_list_values)
+        except GangerError as error:
+            return await self._page.render_failed_part("job_list.html", error)
+
+    def _job_list_values(self) -> dict[str, object]:
         """Return the template values of `job_list.html`. The totals ignore the filter by cause."""
         query = self._query
-        jobs, every, usage, _ = self._diagnose_jobs_with_cache()
+        jobs, every, usage = self._find_or_diagnose_jobs()
         unstarted = [row for row in every if row.cause]
         running = [row for row in every if not row.cause]
         self._nothing_waits = not (any(row.waits for row in unstarted) or jobs.unchecked)
@@ -153,6 +165,8 @@ class JobListPage:
         rows = [row for part in parts for row in sort_rows(part, ORDERS, query.sort)]
         shown, pages = paginate(rows, query.after, JOBS_PER_PAGE)
         return {
+            "checked_at": jobs.at.time,
+            "later_events": max(self._page.position - jobs.at.position, 0),
             "total": len(unstarted),
             "total_idle": sum(row.is_idle for row in unstarted),
             "unchecked": jobs.unchecked,
@@ -177,7 +191,7 @@ class JobListPage:
     def longest_waits_values(self) -> dict[str, object]:
         """Return the template values of `longest_waits.html`.
 
-        The chart is shown only if an earlier call of `job_list_values` found no waiting job.
+        The chart is shown only if an earlier call of `render_job_list` found no waiting job.
         """
         if not self._nothing_waits:
             return {"longest": None}
@@ -185,23 +199,17 @@ class JobListPage:
         is_shown = only.__eq__ if only else user_access_of(self._request).can_see_namespace
         return longest_waits_template_values(self._served.cluster, self._served.pages, self._page, is_shown)
 
-    def _diagnose_jobs_with_cache(self) -> _CheckedJobs:
-        """Diagnose all jobs, or reuse a recent result if the log is unchanged: causes change slowly."""
-        query, page, page_cache = self._query, self._page, self._served.pages
-        access, within_s = user_access_of(self._request), page.time_budget_s(page_cache)
-        key = access.user, query.namespace, query.at is None
-        is_browsing = bool(self._request.query_params.keys() & {"after", "sort", "cause"})
-        last: _CheckedJobs | None = page_cache.job_lists.get((*key, page.position))
-        if last is not None and all(access.has_right(right) == has for right, has in last.rights.items()):
-            is_enough = within_s is not None or not last.jobs.unchecked
-            age = page.moment.now - parse_rfc3339(last.jobs.at.time)
-            if is_enough and (age == 0 or (is_browsing and query.at is None and 0 < age <= _CACHE_TTL_US)):
-                return last._replace(rows=[row.with_age_increased(age) for row in last.rows])
-        checked = self._diagnose_all_jobs(within_s)
-        page_cache.job_lists.put((*key, checked.jobs.at.position), checked)
+    def _find_or_diagnose_jobs(self) -> _CheckedJobs:
+        """Reuse a recent diagnosis. With `check=all`, it must have all jobs and all events."""
+        within_s = self._page.time_budget_s(self._served.pages)
+        wants_all = within_s is None
+        found = self._results.find(self._question, may_be_behind=not wants_all, quiet_us=MAX_AGE_US)
+        if found is None or (wants_all and found.value.jobs.unchecked):
+            found = self._results.compute(self._question, partial(self._diagnose_all_jobs, within_s))
+        checked: _CheckedJobs = found.value
         return checked
 
-    def _diagnose_all_jobs(self, within_s: float | None) -> _CheckedJobs:
+    def _diagnose_all_jobs(self, within_s: float | None) -> Computed[_CheckedJobs]:
         running: list[_JobListRow] = []
 
         def collect_running_job(case: Case) -> None:
@@ -214,12 +222,9 @@ class JobListPage:
             self._request, cluster, self._page.moment, only, collect_running_job, within_s, self._state
         )
         now = parse_rfc3339(jobs.at.time)
-        return _CheckedJobs(
-            jobs,
-            [*(_unstarted_job_row(each, now) for each in jobs.items), *running],
-            cluster_usage_figures(cluster, self._state),
-            user_access_of(self._request).right_checks_so_far(),
-        )
+        rows = [*(_unstarted_job_row(each, now) for each in jobs.items), *running]
+        checked = _CheckedJobs(jobs, rows, cluster_usage_figures(cluster, self._state))
+        return Computed(checked, self._page.moment, len(rows))
 
 
 def _headline_job_figures(rows: Sequence[_JobListRow], *, is_partial: bool) -> Iterator[KeyFigure]:

@@ -2,14 +2,11 @@
 
 import time
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from ganger.report.projection import build_projection
 from ganger.report.rows import Projection
-from ganger.why.bounded_store import BoundedStore
 from ganger.worker.cluster import Cluster
-
-_LISTS: Final = 4
 
 _MAX_CACHED_JOBS: Final = 50_000
 """A projection with more jobs takes too much memory to cache."""
@@ -27,7 +24,6 @@ class PageCache:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self.patience_s = 15.0
-        self.job_lists: BoundedStore[Any] = BoundedStore(_LISTS)
         self._projection: tuple[int, Projection] | None = None
 
     def all_jobs(self, within_s: float | None) -> Projection:

@@ -130,16 +130,18 @@ def home(request: Request, clusters: AllClusters) -> Response:
 
 @router.get("")
 @router.get("/why")
-def jobs(request: Request, served: ExistingCluster, query: Annotated[JobsQuery, Query()]) -> Response:
+def jobs(
+    request: Request, clusters: AllClusters, served: ExistingCluster, query: Annotated[JobsQuery, Query()]
+) -> Response:
     """The first page. Alerts link to it as `/why`."""
     validate_sort(ORDERS, query.sort)
     state, now = copy_of_state_as_of(served.cluster, query.at)
     page = PageFrame(request, served.cluster, query.at, state, now)
     page.enable_live_updates(WHOLE_CLUSTER)
-    first = JobListPage(request, served, page, query, state)
+    first = JobListPage(request, served, clusters.results, page, query, state)
     return stream_page_parts(
         page.render("jobs.html", title="Jobs", later=LATER_MARKER),
-        partial(page.render_slow_part, "job_list.html", first.job_list_values),
+        first.render_job_list,
         partial(page.render_slow_part, "longest_waits.html", first.longest_waits_values),
         partial(render_timeline_part, request, served, page),
     )

@@ -6,20 +6,25 @@ from typing import Annotated, Any
 
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
+from fastapi.routing import APIRoute
 from msgspec.structs import replace
+from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ExistingCluster, ServedCluster
-from ganger.api.concurrency_limits import LimitedRoute, has_disconnected
+from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
+from ganger.api.concurrency_limits import LimitedRoute, has_disconnected, run_in_question_slot
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.shared_results import Computed, SharedQuestion
 from ganger.api.subjects import find_job_for_path, parse_path_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, parse_moment, state_as_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.state import State
+from ganger.history.gaps import asking_about_moment
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import Moment
 from ganger.questions.named_objects import Purpose
@@ -184,17 +189,50 @@ def _object_explanation_response(
     return json_reply(explanation_at_level(explanation, level))
 
 
-@router.get(
-    "/why",
-    summary="Jobs that have not started",
-    responses=openapi_responses(UnstartedJobs, 400, 404, 410, 429),
-)
-def unstarted(
-    request: Request, served: ExistingCluster, namespace: NamespaceFilter = None, at: At = None
+async def unstarted(
+    request: Request,
+    clusters: AllClusters,
+    served: ExistingCluster,
+    namespace: NamespaceFilter = None,
+    at: At = None,
 ) -> Response:
     """Every job that has not started, with its findings, grouped by cause. It searches for no remedies."""
-    then = None if at is None else parse_moment(served.cluster, at)
-    return json_reply(visible_unstarted_jobs(request, served.cluster, then, namespace))
+    cluster, results = served.cluster, clusters.results
+    moment = await run_in_threadpool(_moment_of_question, cluster, at)
+    past = None if at is None else moment
+    question = SharedQuestion(cluster.log, ("why", namespace, past), user_access_of(request), moment)
+
+    def diagnose() -> Computed[UnstartedJobs]:
+        jobs = visible_unstarted_jobs(request, cluster, past, namespace)
+        return Computed(jobs, Moment(jobs.at.position, parse_rfc3339(jobs.at.time)), len(jobs.items))
+
+    def answer() -> Response:
+        # A script asks right after a write, and `ganger why -A` prints no time.
+        found = results.find(question, may_be_behind=False)
+        if found is None:
+            with asking_about_moment(cluster):
+                found = results.compute(question, diagnose)
+        return json_reply(found.value)
+
+    async with results.turn(request, question.key):
+        return await run_in_question_slot(request, answer)
+
+
+router.add_api_route(
+    "/why",
+    unstarted,
+    methods=["GET"],
+    summary="Jobs that have not started",
+    responses=openapi_responses(UnstartedJobs, 400, 404, 410, 429),
+    route_class_override=APIRoute,  # it takes a slot only when its turn has come
+)
+
+
+def _moment_of_question(cluster: Cluster, at: str | None) -> Moment:
+    if at is not None:
+        return parse_moment(cluster, at)
+    with state_as_of(cluster, None) as (state, now):
+        return Moment(state.position, now)
 
 
 def visible_unstarted_jobs(

@@ -3,7 +3,8 @@
 // The page names a stream of the events after its position. The first event shows that the page is out of
 // date. So the script closes the stream, loads the page again, and follows the stream of the new page. No
 // event is missed, and any number of events cost one update. The slow parts of the page are loaded by a
-// second loop, so the answer never waits for them.
+// second loop, so the answer never waits for them. The server can send a part that lacks the last events, and
+// marks it with `data-behind`. That loop then goes on, since no further event may come.
 
 import { emptySlots, morph } from "./morph.js";
 
@@ -84,7 +85,18 @@ async function updateParts() {
     else if (part) hostOf(name).append(part);
     else shown?.remove();
   }
-  if (staleSlots === asked) staleSlots = []; // otherwise the answer has changed again
+  if (staleSlots === asked && !isBehind(fresh)) staleSlots = []; // otherwise they are out of date again
+}
+
+function isBehind(page) {
+  return page.querySelector("[data-behind]") !== null;
+}
+
+async function catchUpAfterFirstLoad() {
+  if (document.readyState === "loading") await once("DOMContentLoaded");
+  if (loadsParts || !isBehind(document)) return;
+  staleSlots = [...document.querySelectorAll("[slot]")].map((part) => part.slot);
+  followWithParts();
 }
 
 function hostOf(slot) {
@@ -134,4 +146,7 @@ function hasAnswer() {
 
 while (!hasAnswer()) await new Promise(requestAnimationFrame);
 const stream = document.getElementById("live")?.dataset.stream;
-if (stream) follow(stream);
+if (stream) {
+  follow(stream);
+  catchUpAfterFirstLoad();
+}

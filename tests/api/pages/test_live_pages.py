@@ -167,6 +167,24 @@ def test_home_page_updates_live_and_preserves_its_namespace_filter(page: Page, c
 
 
 @pytest.mark.slow
+def test_home_page_is_loaded_again_until_its_list_has_all_events(page: Page, url: str) -> None:
+    loads: list[Route] = []
+
+    def mark_first_loads_as_behind(route: Route) -> None:
+        loads.append(route)
+        reply = route.fetch()
+        mark = f"<p data-behind>old {len(loads)}</p>" if len(loads) <= 2 else ""
+        route.fulfill(
+            response=reply, body=reply.text().replace('<p class="verdict">', f'{mark}<p class="verdict">')
+        )
+
+    page.route(f"{url}/ui", mark_first_loads_as_behind)
+    page.goto("/ui")
+    expect(page.locator("[data-behind]")).to_have_text("old 2")
+    expect(page.locator("[data-behind]")).to_have_count(0)
+
+
+@pytest.mark.slow
 def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
     page.goto("/ui/nodes")
     expect(page.locator("#live")).to_have_text("live")

@@ -32,6 +32,7 @@ class Api:
         self.clusters = Clusters(store, "default", clock=lambda: self.clock, work=False)
         self.clusters.metrics.fresh_s, self.clusters.metrics.patience_s = 0, 60
         self.clusters.searches.page_patience_s = 60
+        self.clusters.results.reuse_factor = 0  # or the speed of the machine would decide what is shared
         self.app = application(self.clusters)
         self.client = TestClient(self.app, base_url="http://localhost", raise_server_exceptions=False)
 
