@@ -1,4 +1,4 @@
-"""Slow results about all jobs, which readers with equal rights share for a short time (decision 76).
+"""Slow results about all jobs, which readers with equal rights share for a short time.
 
 Readers of one question stand in a line, where they need neither a thread nor a slot. The first computes the
 result, and the others find it when their turn comes.

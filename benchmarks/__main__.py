@@ -35,6 +35,7 @@ MODULES = {
     "mixed_load": ("P250", "P251"),
     "startup": ("P28", "P29", "P120"),
     "pages": ("P30", "P31", "P86", "P87"),
+    "readers": ("P260", "P261", "P262", "P263"),
     "record": ("P32", "P35", "P36", "P37", "P88"),
     "record_events": ("P160", "P161"),
     "record_large": ("P33", "P34"),
