@@ -10,11 +10,11 @@ import ssl
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
+from functools import lru_cache, partial
 from http import HTTPStatus
 from http.client import HTTPException
 from threading import Lock
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, urljoin, urlsplit, urlunsplit
 from weakref import WeakSet
 
@@ -33,6 +33,7 @@ from urllib3.util.ssltransport import SSLTransport
 
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.http_client.bursts import BurstReader
+from ganger.sources.http_client.exchange import encode_request, host_header_value, read_response
 from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
 from ganger.sources.http_client.urls import basic_auth_header_value, origin_of, parse_url, user_and_password
 
@@ -72,6 +73,7 @@ class Connections:
             "http": partial(_PlainPool, owner=self),  # type: ignore[dict-item]
             "https": partial(_SecuredPool, owner=self, server_hostname=server_name),  # type: ignore[dict-item]
         }
+        self.route_to = lru_cache(maxsize=1)(partial(_find_route, self.pools))
 
     def track_connection(self, connection: HTTPConnection, opened: socket.socket) -> None:
         """Register a connection for `close` and `abort`. Raises OSError if `abort` was already called."""
@@ -147,6 +149,56 @@ class _SecuredPool(HTTPSConnectionPool):
     ConnectionCls = _SecuredConnection
 
 
+class _Route(NamedTuple):
+    """The way to one origin. A proxy forwards requests for http, and opens a tunnel for https."""
+
+    pool: HTTPConnectionPool
+    host: str
+    is_forwarded: bool
+
+
+def _find_route(pools: PoolManager, origin: str) -> _Route:
+    pool = pools.connection_from_url(origin)
+    is_forwarded = pool.proxy is not None and origin.startswith("http:")
+    return _Route(pool, host_header_value(origin), is_forwarded)
+
+
+def _exchange_at_once(
+    route: _Route, method: str, target: str, headers: HTTPHeaderDict, body: bytes | None, patience_s: float
+) -> BaseHTTPResponse:
+    """Do what `urlopen` does, but with the module `exchange`. Never sends a request twice."""
+    sent = [("Host", route.host), *headers.iteritems()]
+    if "Accept-Encoding" not in headers:
+        sent.append(("Accept-Encoding", "identity"))
+    if route.is_forwarded:
+        sent += route.pool.proxy_headers.items()
+    request = encode_request(method, target, sent, body)
+    connection = route.pool._get_conn()  # closes a connection that the server has closed
+    assert isinstance(connection, _PlainConnection)
+    is_reusable = False
+    try:
+        if connection.is_closed:
+            _connect(route, connection, min(CONNECT_TIMEOUT_S, patience_s))
+        if connection.sock.gettimeout() != patience_s:  # setting it lets another thread run
+            connection.sock.settimeout(patience_s)
+        with suppress(BrokenPipeError, ConnectionResetError):  # a server can answer before it has read all
+            connection.sock.sendall(request)
+        response, is_reusable = read_response(connection.sock.recv)
+    finally:
+        if not is_reusable:
+            connection.close()
+        route.pool._put_conn(connection)
+    return response
+
+
+def _connect(route: _Route, connection: _PlainConnection, timeout_s: float) -> None:
+    connection.timeout = timeout_s
+    if route.pool.proxy is None or route.is_forwarded:
+        connection.connect()
+    else:
+        route.pool._prepare_proxy(connection)  # connects, and opens the tunnel
+
+
 MAX_REDIRECTS: Final = 10
 
 _IDLE_CLOSE_WINDOW_S: Final = 1.0
@@ -204,12 +256,14 @@ class Transport:
         *,
         patience_s: float,
         repeatable: bool = False,
+        at_once: bool = False,
     ) -> BaseHTTPResponse:
         """Send a request; return the response with its body unread, for `read_body` or `stream_body`.
 
         `target` is a path with its query, below the path of the server. `patience_s` is the read timeout in
         seconds. A request that is `repeatable` is sent again if its idle connection turns out to be closed.
-        Raises NoAnswer, NoRoute.
+        With `at_once`, the whole answer is received before this returns, which takes much less cpu for a
+        small answer. Raises NoAnswer, NoRoute.
         """
         sent = HTTPHeaderDict({"User-Agent": "ganger"})
         for name, value in headers:
@@ -219,7 +273,9 @@ class Transport:
         path, _, query = target.partition("?")
         url = self._server._replace(path=self._server.path.rstrip("/") + path, query=query)
         for _ in range(MAX_REDIRECTS + 1):
-            response = self._send_to_url(method, url, sent, body, patience_s, repeatable=repeatable)
+            response = self._send_to_url(
+                method, url, sent, body, patience_s, repeatable=repeatable, at_once=at_once
+            )
             location = response.get_redirect_location()
             if not location:
                 return response
@@ -239,18 +295,22 @@ class Transport:
         patience_s: float,
         *,
         repeatable: bool,
+        at_once: bool,
     ) -> BaseHTTPResponse:
         if self._connections.is_aborted:
             raise NoRoute("is not asked any more")
         may_repeat, began = repeatable and bool(self._connections.open), time.monotonic()
         try:
             with _wrap_connection_errors():
-                pool = self._connections.pools.connection_from_url(origin_of(url))
-                is_forwarded = pool.proxy is not None and url.scheme == "http"  # https gets a tunnel
+                route = self._connections.route_to(origin_of(url))
                 target = urlunsplit(("", "", url.path or "/", url.query, ""))
-                return pool.urlopen(
+                if route.is_forwarded:
+                    target = origin_of(url) + target
+                if at_once:
+                    return _exchange_at_once(route, method, target, headers, body, patience_s)
+                return route.pool.urlopen(
                     method,
-                    origin_of(url) + target if is_forwarded else target,
+                    target,
                     body,
                     headers,
                     assert_same_host=False,
@@ -273,7 +333,7 @@ class Transport:
                 and time.monotonic() - began < _IDLE_CLOSE_WINDOW_S
             ):
                 raise
-        return self._send_to_url(method, url, headers, body, patience_s, repeatable=False)
+        return self._send_to_url(method, url, headers, body, patience_s, repeatable=False, at_once=at_once)
 
 
 def read_body(response: BaseHTTPResponse) -> bytes:
