@@ -226,9 +226,7 @@ class RequestPool:
             return no_response_placeholder("this replica does not lead")
         document = None if request.body is None else msgspec.json.encode(request.body)
         timeout_s = self._access.request_timeout_s or REQUEST_TIMEOUT_S
-        response = transport.request(
-            request.method, request.path, headers, document, patience_s=timeout_s, at_once=True
-        )
+        response = transport.exchange(request.method, request.path, headers, document, patience_s=timeout_s)
         if seconds := retry_after_seconds(response):
             self._pause_lane_for_retry_after(request.lane, seconds)
         body = read_body(response)

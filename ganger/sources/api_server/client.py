@@ -37,6 +37,7 @@ from ganger.sources.api_server.errors import (
 from ganger.sources.api_server.kubeconfig import ClusterAccess
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.api_server.tls import tls_context
+from ganger.sources.http_client.exchange import WholeResponse
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
 from ganger.sources.http_client.urls import parse_url
 
@@ -306,12 +307,12 @@ def _build_reply(response: BaseHTTPResponse, body: bytes) -> Reply:
     return Reply(body, _parse_date_header(response) or int(time.time()) * 1_000_000, warnings)
 
 
-def retry_after_seconds(response: BaseHTTPResponse) -> float | None:
+def retry_after_seconds(response: BaseHTTPResponse | WholeResponse) -> float | None:
     """Return the seconds to wait before retrying after an error response; None if it is final."""
-    header = response.headers.get("Retry-After")
+    header = response.headers.get("retry-after")
     if response.status == HTTPStatus.TOO_MANY_REQUESTS or (header and response.status >= 500):
         return float(header) if header and header.isdecimal() else DEFAULT_RETRY_AFTER_S
-    has_just_started = response.headers.get("X-Kubernetes-Pf-Flowschema-Uid") == ""
+    has_just_started = response.headers.get("x-kubernetes-pf-flowschema-uid") == ""
     return DEFAULT_RETRY_AFTER_S if response.status == HTTPStatus.FORBIDDEN and has_just_started else None
 
 

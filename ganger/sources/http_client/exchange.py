@@ -7,14 +7,15 @@ Source: RFC 9112.
 
 import io
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
+from functools import lru_cache
 from http import HTTPStatus
 from http.client import HTTPException, IncompleteRead, RemoteDisconnected
-from typing import Final, NoReturn
+from typing import Final, NamedTuple, TypeAlias
 from urllib.parse import quote
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
-from urllib3 import HTTPHeaderDict, HTTPResponse
+from urllib3 import HTTPResponse
 from urllib3.connection import port_by_scheme
 from urllib3.util import parse_url
 
@@ -27,6 +28,34 @@ _NOT_IN_HEADER_VALUE: Final = re.compile(r"[\r\n\0]")
 _ALLOWED_IN_TARGET: Final = "/?%:@!$&'()*+,;=[]"
 _IPV6_ZONE: Final = re.compile(r"%.*(?=])")
 
+Headers: TypeAlias = tuple[tuple[str, str], ...]
+"""The names and values of a request's headers. A name can repeat."""
+
+
+class WholeResponse(NamedTuple):
+    """An answer that has been received. Its methods are those of urllib3's responses."""
+
+    status: int
+    headers: dict[str, str]
+    """By name in lower case. The values of a repeated header are joined by commas."""
+    content: bytes
+    failure: Exception | None
+    """Why the body is incomplete. It is raised only by `read`, so that a `Retry-After` is still seen."""
+
+    def read(self) -> bytes:
+        """Return the body, decompressed. Raises OSError, HTTPException, or an error of urllib3."""
+        if self.failure is not None:
+            raise self.failure
+        if encoding := self.headers.get("content-encoding"):
+            return HTTPResponse(io.BytesIO(self.content), {"Content-Encoding": encoding}).data
+        return self.content
+
+    def get_redirect_location(self) -> str | None:
+        return self.headers.get("location") if self.status in HTTPResponse.REDIRECT_STATUSES else None
+
+    def drain_conn(self) -> None:
+        """Do nothing, since nothing is left on the connection."""
+
 
 def host_header_value(origin: str) -> str:
     """Return the `Host` of requests to `origin`, such as `https://example.com:6443`."""
@@ -36,48 +65,40 @@ def host_header_value(origin: str) -> str:
     return host if has_default_port else f"{host}:{url.port}"
 
 
-def encode_request(method: str, target: str, headers: Iterable[tuple[str, str]], body: bytes | None) -> bytes:
-    """Return the bytes of a request. Header values are in Latin-1. Raises ValueError for a bad header."""
-    lines = [f"{method} {quote(target, safe=_ALLOWED_IN_TARGET)} HTTP/1.1"]
+def encode_request(method: str, target: str, headers: Headers, body: bytes | None) -> bytes:
+    """Return the bytes of a request. Raises ValueError for a header that is not valid."""
+    line = f"{method} {quote(target, safe=_ALLOWED_IN_TARGET)} HTTP/1.1\r\n".encode()
+    if body is None and method in ("GET", "DELETE"):
+        return b"%b%b\r\n" % (line, _encode_headers(headers))
+    content = body or b""
+    return b"%b%bContent-Length: %d\r\n\r\n%b" % (line, _encode_headers(headers), len(content), content)
+
+
+@lru_cache(maxsize=8)  # they differ only by content type, until a token is renewed
+def _encode_headers(headers: Headers) -> bytes:
     for name, value in headers:
         if not _HEADER_NAME.fullmatch(name) or _NOT_IN_HEADER_VALUE.search(value):
             raise ValueError(f"the header {name!r} is not valid")  # its value can be a secret
-        lines.append(f"{name}: {value}")
-    if body is not None or method not in ("GET", "DELETE"):
-        lines.append(f"Content-Length: {len(body or b'')}")
-    head = "\r\n".join(lines) + "\r\n\r\n"
-    return head.encode("latin-1") + (body or b"")
+    if all(name.lower() != "accept-encoding" for name, _ in headers):
+        headers += (("Accept-Encoding", "identity"),)
+    return "".join(f"{name}: {value}\r\n" for name, value in headers).encode()
 
 
-def read_response(receive: Callable[[int], bytes]) -> tuple[HTTPResponse, bool]:
+def read_response(receive: Callable[[int], bytes]) -> tuple[WholeResponse, bool]:
     """Read one answer from a socket's `recv`. Return it, and whether the connection can be used again.
 
-    Raises OSError or HTTPException if the headers do not arrive. A later failure is raised when the body is
-    read, as in urllib3, so that the caller still learns of a `Retry-After`.
+    Raises OSError or HTTPException if the headers do not arrive.
     """
     answer = _AnswerParser()
-    body: io.BytesIO
+    failure = None
     try:
         answer.read_from(receive)
     except (OSError, HTTPException) as error:
         if not answer.has_head:
             raise
-        body = _FailedBody(error)
-    else:
-        body = io.BytesIO(b"".join(answer.pieces))
-    reason = answer.reason.decode("latin-1")
-    response = HTTPResponse(body, answer.headers, answer.status, reason=reason, preload_content=False)
+        failure = error
+    response = WholeResponse(answer.status, answer.headers, b"".join(answer.pieces), failure)
     return response, answer.is_complete and answer.keeps_alive
-
-
-class _FailedBody(io.BytesIO):
-    def __init__(self, error: Exception) -> None:
-        self._error = error
-
-    def read(self, _size: int | None = -1, /) -> NoReturn:
-        raise self._error
-
-    read1 = read
 
 
 class _AnswerParser:
@@ -85,8 +106,7 @@ class _AnswerParser:
 
     def __init__(self) -> None:
         self.status = 0
-        self.reason = b""
-        self.headers = HTTPHeaderDict()
+        self.headers: dict[str, str] = {}
         self.pieces: list[bytes] = []
         self.has_head = False
         self.is_complete = False
@@ -119,7 +139,7 @@ class _AnswerParser:
     def _end_with_connection(self) -> None:
         if not self.has_head:
             raise RemoteDisconnected("the connection was closed without an answer")
-        announces_its_end = "Content-Length" in self.headers or "Transfer-Encoding" in self.headers
+        announces_its_end = "content-length" in self.headers or "transfer-encoding" in self.headers
         if announces_its_end:
             raise IncompleteRead(b"")
         self.is_complete = True
@@ -129,20 +149,18 @@ class _AnswerParser:
         if self.is_complete:
             raise HTTPException("a second answer")  # stops the parser
 
-    def on_status(self, piece: bytes) -> None:
-        self.reason += piece
-
     def on_header(self, name: bytes, value: bytes) -> None:
-        if not self.has_head:  # else it is a trailer
-            self.headers.add(name.decode("latin-1"), value.decode("latin-1"))
+        if self.has_head:  # a trailer
+            return
+        key, text = name.decode("latin-1").lower(), value.decode("latin-1")
+        self.headers[key] = f"{self.headers[key]}, {text}" if key in self.headers else text
 
     def on_headers_complete(self) -> None:
         self.status = self._parser.get_status_code()
         self.keeps_alive = self._parser.should_keep_alive()
         self.has_head = self.status >= HTTPStatus.OK
         if not self.has_head:  # an interim answer, such as 100 Continue
-            self.reason = b""
-            self.headers = HTTPHeaderDict()
+            self.headers.clear()
 
     def on_body(self, piece: bytes) -> None:
         self.pieces.append(piece)

@@ -14,7 +14,7 @@ from functools import lru_cache, partial
 from http import HTTPStatus
 from http.client import HTTPException
 from threading import Lock
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import SplitResult, urljoin, urlsplit, urlunsplit
 from weakref import WeakSet
 
@@ -33,7 +33,13 @@ from urllib3.util.ssltransport import SSLTransport
 
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.http_client.bursts import BurstReader
-from ganger.sources.http_client.exchange import encode_request, host_header_value, read_response
+from ganger.sources.http_client.exchange import (
+    Headers,
+    WholeResponse,
+    encode_request,
+    host_header_value,
+    read_response,
+)
 from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
 from ganger.sources.http_client.urls import basic_auth_header_value, origin_of, parse_url, user_and_password
 
@@ -153,36 +159,64 @@ class _Route(NamedTuple):
     """The way to one origin. A proxy forwards requests for http, and opens a tunnel for https."""
 
     pool: HTTPConnectionPool
-    host: str
     is_forwarded: bool
+    headers: Headers
+    """The headers that `urlopen` adds by itself."""
 
 
 def _find_route(pools: PoolManager, origin: str) -> _Route:
     pool = pools.connection_from_url(origin)
     is_forwarded = pool.proxy is not None and origin.startswith("http:")
-    return _Route(pool, host_header_value(origin), is_forwarded)
+    for_proxy = pool.proxy_headers.items() if is_forwarded else ()
+    return _Route(pool, is_forwarded, (("Host", host_header_value(origin)), *for_proxy))
 
 
-def _exchange_at_once(
-    route: _Route, method: str, target: str, headers: HTTPHeaderDict, body: bytes | None, patience_s: float
-) -> BaseHTTPResponse:
-    """Do what `urlopen` does, but with the module `exchange`. Never sends a request twice."""
-    sent = [("Host", route.host), *headers.iteritems()]
-    if "Accept-Encoding" not in headers:
-        sent.append(("Accept-Encoding", "identity"))
-    if route.is_forwarded:
-        sent += route.pool.proxy_headers.items()
-    request = encode_request(method, target, sent, body)
+class _Request(NamedTuple):
+    method: str
+    headers: Headers
+    body: bytes | None
+    patience_s: float
+    repeatable: bool = False
+
+    @property
+    def connect_timeout_s(self) -> float:
+        return min(CONNECT_TIMEOUT_S, self.patience_s)
+
+
+_Response = TypeVar("_Response", BaseHTTPResponse, WholeResponse)
+_Send: TypeAlias = Callable[[_Route, str, _Request], _Response]
+
+
+def _send_by_urllib3(route: _Route, target: str, request: _Request) -> BaseHTTPResponse:
+    headers = HTTPHeaderDict()
+    for name, value in request.headers:
+        headers.add(name, value.encode().decode("latin-1"))  # UTF-8 on the wire, as Go sends it
+    return route.pool.urlopen(
+        request.method,
+        target,
+        request.body,
+        headers,
+        assert_same_host=False,
+        preload_content=False,
+        redirect=False,
+        retries=False,
+        timeout=Timeout(connect=request.connect_timeout_s, read=request.patience_s),
+    )
+
+
+def _send_in_one_write(route: _Route, target: str, request: _Request) -> WholeResponse:
+    """Borrow a connection from urllib3's pool, and use it with the module `exchange`."""
+    encoded = encode_request(request.method, target, route.headers + request.headers, request.body)
     connection = route.pool._get_conn()  # closes a connection that the server has closed
     assert isinstance(connection, _PlainConnection)
     is_reusable = False
     try:
         if connection.is_closed:
-            _connect(route, connection, min(CONNECT_TIMEOUT_S, patience_s))
-        if connection.sock.gettimeout() != patience_s:  # setting it lets another thread run
-            connection.sock.settimeout(patience_s)
+            _connect(route, connection, request.connect_timeout_s)
+        if connection.sock.gettimeout() != request.patience_s:  # setting it is a system call
+            connection.sock.settimeout(request.patience_s)
         with suppress(BrokenPipeError, ConnectionResetError):  # a server can answer before it has read all
-            connection.sock.sendall(request)
+            connection.sock.sendall(encoded)
         response, is_reusable = read_response(connection.sock.recv)
     finally:
         if not is_reusable:
@@ -256,69 +290,60 @@ class Transport:
         *,
         patience_s: float,
         repeatable: bool = False,
-        at_once: bool = False,
     ) -> BaseHTTPResponse:
         """Send a request; return the response with its body unread, for `read_body` or `stream_body`.
 
         `target` is a path with its query, below the path of the server. `patience_s` is the read timeout in
         seconds. A request that is `repeatable` is sent again if its idle connection turns out to be closed.
-        With `at_once`, the whole answer is received before this returns, which takes much less cpu for a
-        small answer. Raises NoAnswer, NoRoute.
+        Raises NoAnswer, NoRoute.
         """
-        sent = HTTPHeaderDict({"User-Agent": "ganger"})
-        for name, value in headers:
-            sent.add(name, value.encode().decode("latin-1"))  # UTF-8 on the wire, as Go sends it
-        if self._server.username and self._server.scheme == "https":
-            sent.setdefault("Authorization", basic_auth_header_value(*user_and_password(self._server)))
+        request = _Request(method, self._with_own_headers(headers), body, patience_s, repeatable)
+        return self._follow_redirects(_send_by_urllib3, target, request)
+
+    def exchange(
+        self,
+        method: str,
+        target: str,
+        headers: Iterable[tuple[str, str]],
+        body: bytes | None = None,
+        *,
+        patience_s: float,
+    ) -> WholeResponse:
+        """Like `request`, but receive the whole answer, with far less cpu. The request is never repeated."""
+        request = _Request(method, self._with_own_headers(headers), body, patience_s)
+        return self._follow_redirects(_send_in_one_write, target, request)
+
+    def _with_own_headers(self, headers: Iterable[tuple[str, str]]) -> Headers:
+        sent = (("User-Agent", "ganger"), *headers)
+        has_login = self._server.scheme == "https" and self._server.username
+        if has_login and sent == _without_authorization(sent):
+            return (*sent, ("Authorization", basic_auth_header_value(*user_and_password(self._server))))
+        return sent
+
+    def _follow_redirects(self, send: _Send[_Response], target: str, request: _Request) -> _Response:
         path, _, query = target.partition("?")
         url = self._server._replace(path=self._server.path.rstrip("/") + path, query=query)
         for _ in range(MAX_REDIRECTS + 1):
-            response = self._send_to_url(
-                method, url, sent, body, patience_s, repeatable=repeatable, at_once=at_once
-            )
+            response = self._send_to_url(send, url, request)
             location = response.get_redirect_location()
             if not location:
                 return response
             response.drain_conn()
-            following = _redirect_target(url, location, method, response.status)
+            following = _redirect_target(url, location, request.method, response.status)
             if following.scheme != "https" and origin_of(following) != origin_of(url):
-                sent.discard("Authorization")
+                request = request._replace(headers=_without_authorization(request.headers))
             url = following
         raise NoRoute(f"redirects more than {MAX_REDIRECTS} times: check its URL and the gateways on the way")
 
-    def _send_to_url(
-        self,
-        method: str,
-        url: SplitResult,
-        headers: HTTPHeaderDict,
-        body: bytes | None,
-        patience_s: float,
-        *,
-        repeatable: bool,
-        at_once: bool,
-    ) -> BaseHTTPResponse:
+    def _send_to_url(self, send: _Send[_Response], url: SplitResult, request: _Request) -> _Response:
         if self._connections.is_aborted:
             raise NoRoute("is not asked any more")
-        may_repeat, began = repeatable and bool(self._connections.open), time.monotonic()
+        may_repeat, began = request.repeatable and bool(self._connections.open), time.monotonic()
         try:
             with _wrap_connection_errors():
                 route = self._connections.route_to(origin_of(url))
                 target = urlunsplit(("", "", url.path or "/", url.query, ""))
-                if route.is_forwarded:
-                    target = origin_of(url) + target
-                if at_once:
-                    return _exchange_at_once(route, method, target, headers, body, patience_s)
-                return route.pool.urlopen(
-                    method,
-                    target,
-                    body,
-                    headers,
-                    assert_same_host=False,
-                    preload_content=False,
-                    redirect=False,
-                    retries=False,
-                    timeout=Timeout(connect=min(CONNECT_TIMEOUT_S, patience_s), read=patience_s),
-                )
+                return send(route, origin_of(url) + target if route.is_forwarded else target, request)
         except ProxyFailed as error:
             assert self._proxy is not None, "only a proxy fails so"
             proxy = mask_secrets(self._proxy.geturl())
@@ -333,10 +358,10 @@ class Transport:
                 and time.monotonic() - began < _IDLE_CLOSE_WINDOW_S
             ):
                 raise
-        return self._send_to_url(method, url, headers, body, patience_s, repeatable=False, at_once=at_once)
+        return self._send_to_url(send, url, request._replace(repeatable=False))
 
 
-def read_body(response: BaseHTTPResponse) -> bytes:
+def read_body(response: BaseHTTPResponse | WholeResponse) -> bytes:
     """Return the whole response body, decompressed. Raises NoAnswer."""
     with _wrap_connection_errors():
         return response.read()
@@ -351,6 +376,10 @@ def stream_body(response: BaseHTTPResponse, *, in_bursts: bool = False) -> Itera
             below.fp = io.BufferedReader(BurstReader(below.fp), _PIECE_BYTES)
         while piece := response.read1(_PIECE_BYTES):
             yield piece
+
+
+def _without_authorization(headers: Headers) -> Headers:
+    return tuple((name, value) for name, value in headers if name.lower() != "authorization")
 
 
 def _redirect_target(url: SplitResult, location: str, method: str, status: int) -> SplitResult:

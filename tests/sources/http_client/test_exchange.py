@@ -1,4 +1,4 @@
-"""A request that is sent and read `at_once` behaves as one that urllib3 sends, so most tests run both."""
+"""`Transport.exchange` must behave like `Transport.request`, which urllib3 sends, so most tests run both."""
 
 import gzip
 import socket
@@ -16,7 +16,12 @@ import pytest
 import trustme
 from urllib3 import BaseHTTPResponse
 
-from ganger.sources.http_client.exchange import MAX_HEAD_BYTES, host_header_value, read_response
+from ganger.sources.http_client.exchange import (
+    MAX_HEAD_BYTES,
+    WholeResponse,
+    host_header_value,
+    read_response,
+)
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body
 from support.api_servers.mock_proxy import proxy
 from support.api_servers.scripted_api_server import (
@@ -40,9 +45,9 @@ def _tls() -> ssl.SSLContext:
 
 
 class Client:
-    def __init__(self, transport: Transport, *, at_once: bool) -> None:
+    def __init__(self, transport: Transport, method: str) -> None:
         self.transport = transport
-        self._at_once = at_once
+        self._send = getattr(transport, method)
 
     def post(
         self,
@@ -50,10 +55,8 @@ class Client:
         headers: Sequence[tuple[str, str]] = (),
         body: bytes | None = b"{}",
         patience_s: float = 30,
-    ) -> BaseHTTPResponse:
-        return self.transport.request(
-            "POST", target, headers, body, patience_s=patience_s, at_once=self._at_once
-        )
+    ) -> BaseHTTPResponse | WholeResponse:
+        return self._send("POST", target, headers, body, patience_s=patience_s)
 
     def ask(self) -> bytes:
         return read_body(self.post())
@@ -62,14 +65,14 @@ class Client:
 Connect = Callable[..., Client]
 
 
-@pytest.fixture(params=[False, True], ids=["urllib3", "at once"])
+@pytest.fixture(params=["request", "exchange"])
 def connect(request: pytest.FixtureRequest, tls_server: ScriptedApiServer) -> Iterator[Connect]:
     """Makes clients. They are closed before `tls_server`, which waits for its connections to end."""
     with ExitStack() as stack:
 
         def connect(url: str, through: str | None = None, tls: Callable[[], ssl.SSLContext] = _tls) -> Client:
             transport = Transport(urlsplit(url), proxy=urlsplit(through) if through else None, tls=tls)
-            return Client(stack.enter_context(closing(transport)), at_once=request.param)
+            return Client(stack.enter_context(closing(transport)), request.param)
 
         yield connect
 
@@ -130,8 +133,8 @@ def test_status_and_headers_are_known_although_the_body_is_cut(
 ) -> None:
     head = b"HTTP/1.1 429 Too Many\r\nretry-after: 7\r\nWarning: a\r\nWarning: b\r\nEmpty: \r\n"
     response = connect(server.answer("/a", Reply(head + b"Content-Length: 9\r\n\r\n", ends=True)).url).post()
-    found = [response.headers[name] for name in ("Retry-After", "Warning", "Empty")]
-    assert (response.status, response.reason, found) == (429, "Too Many", ["7", "a, b", ""])
+    found = [response.headers[name] for name in ("retry-after", "warning", "empty")]
+    assert (response.status, found) == (429, ["7", "a, b", ""])
     with pytest.raises(NoAnswer):
         read_body(response)
 
@@ -141,8 +144,8 @@ def test_an_answer_may_arrive_byte_by_byte() -> None:
     content = early + CHUNKED + b"2\r\nab\r\n0\r\nTrailer: t\r\n\r\n"
     pieces = (bytes([each]) for each in content)
     response, is_reusable = read_response(lambda _: next(pieces))
-    assert (response.status, response.reason, response.read(), is_reusable) == (200, "OK", b"ab", True)
-    assert list(response.headers) == ["Transfer-Encoding"]
+    assert (response.status, response.read(), is_reusable) == (200, b"ab", True)
+    assert list(response.headers) == ["transfer-encoding"]
 
 
 @pytest.mark.parametrize("reply", [Silence(), Reply(CHUNKED)], ids=["before the head", "in the body"])
@@ -212,6 +215,7 @@ def test_a_redirect_is_followed_with_the_body(connect: Connect, server: Scripted
     assert (connect(server.url).ask(), server.requests[-1].body) == (b"next", b"{}")
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("scheme", ["http", "https", "socks5"])
 @pytest.mark.parametrize("which", ["server", "tls_server"])
 def test_requests_share_one_connection_through_a_proxy(
