@@ -2,12 +2,15 @@
 
 A scheduler has read the cluster and bound one Pod. It is paused while the Pods are created. The time runs
 from then until a watch has shown every binding. Only one scheduler runs at a time.
+The reference for the cpu in that time is the program that the variable `BASELINE` names, such as the `ganger`
+of the last release. Without it, the reference is kube-scheduler.
 
 A start is the time from a new process to the binding of a Pod that waits. A takeover begins when the leader
 has released its lease.
 """
 
 import json
+import os
 import statistics
 import subprocess
 import sys
@@ -16,12 +19,15 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
+
+import psutil
 
 from benchmarks import kube
 from benchmarks.harness import THE_COST, Row
 from ganger.testing.manifests import Manifest, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
+from support.commands.serving import GANGER
 from support.real_cluster.cluster import RealCluster, gang_labels, node_of, paused, real_cluster
 
 RUNS: Final = 7
@@ -33,31 +39,49 @@ SHORTEST_START_S: Final = 1.0
 LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ganger"
 
 
+class _Cost(NamedTuple):
+    seconds: float
+    cpu_s: float
+
+
 def measure(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) -> list[Row]:
     """The rows of this module; none if the programs of a control plane are missing."""
     if not has_programs():
         print(f"`schedule` is not measured. {HOW_TO_INSTALL}", file=sys.stderr)
         return []
-    return [_binding(nodes, gangs, runs), _start(runs), _takeover(min(nodes, MANY_NODES), runs)]
+    return [*binding(nodes, gangs, runs), _start(runs), _takeover(min(nodes, MANY_NODES), runs)]
 
 
-def _binding(nodes: int, gangs: int, runs: int) -> Row:
-    ours, theirs = [], []
+def binding(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) -> list[Row]:
+    """Measure the time and the cpu until all Pods are bound."""
+    programs = {"ganger": GANGER}
+    if "BASELINE" in os.environ:
+        programs["BASELINE"] = Path(os.environ["BASELINE"])
+    costs: dict[str, list[_Cost]] = {name: [] for name in ("kube-scheduler", *programs)}
     with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
         _create(cluster, kube.nodes()[:nodes])
         for run in range(runs):
             with cluster.kube_scheduler() as process:
-                theirs.append(_seconds_to_bind(cluster, process, "default-scheduler", gangs))
-            with cluster.ganger(f"{folder}/{run}.db", "--policy", "gpu") as process:
-                ours.append(_seconds_to_bind(cluster, process, "ganger", gangs))
-            cluster.client.delete(LEASE).raise_for_status()  # or the next store has to wait for it
-            print(f"kube-scheduler {theirs[-1]:.1f} s, ganger {ours[-1]:.1f} s", file=sys.stderr)
-    reference = statistics.median(theirs)
+                costs["kube-scheduler"].append(_cost_to_bind(cluster, process, "default-scheduler", gangs))
+            for name, program in programs.items():
+                store = f"{folder}/{name}-{run}.db"
+                with cluster.ganger(store, "--policy", "gpu", program=program) as process:
+                    costs[name].append(_cost_to_bind(cluster, process, "ganger", gangs))
+                cluster.client.delete(LEASE).raise_for_status()  # or the next store has to wait for it
+            for name, each in costs.items():
+                print(f"{name}: {each[-1].seconds:.2f} s, {each[-1].cpu_s:.2f} s of cpu", file=sys.stderr)
+    seconds = {name: statistics.median(cost.seconds for cost in each) for name, each in costs.items()}
+    cpu_s = {name: statistics.median(cost.cpu_s for cost in each) for name, each in costs.items()}
     what = (
         f"{gangs * kube.SMALL} waiting Pods in gangs of {kube.SMALL} on {nodes:,} nodes, until all are bound"
     )
-    ratio = statistics.median(ours) / reference
-    return Row("P70", what, f"kube-scheduler, without gangs: {reference:.1f} s", ratio, THE_COST)
+    reference = f"kube-scheduler, without gangs: {seconds['kube-scheduler']:.1f} s"
+    rival = "BASELINE" if "BASELINE" in programs else "kube-scheduler"
+    cpu_ratio = cpu_s["ganger"] / cpu_s[rival]
+    return [
+        Row("P70", what, reference, seconds["ganger"] / seconds["kube-scheduler"], THE_COST),
+        Row("P77", "the scheduler's own cpu for that", f"{rival}: {cpu_s[rival]:.1f} s", cpu_ratio, THE_COST),
+    ]
 
 
 def _start(runs: int) -> Row:
@@ -133,7 +157,7 @@ def _bound_at(cluster: RealCluster, name: str) -> float:
     return at
 
 
-def _seconds_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: str, gangs: int) -> float:
+def _cost_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: str, gangs: int) -> _Cost:
     cluster.create(pod("first", schedulerName=name))
     cluster.wait_for(lambda pods: pods["first"]["status"]["phase"] == "Running", f"{name} has started")
     members = {
@@ -149,6 +173,7 @@ def _seconds_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], nam
                 for each in members
             ],
         )
+        cpu_before_s = _cpu_s(process)
     start, waiting = time.perf_counter(), set(members)
     bound = {"watch": "true", "fieldSelector": "spec.nodeName!="}
     while waiting:  # the server ends a watch that falls behind
@@ -158,10 +183,15 @@ def _seconds_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], nam
                     waiting.discard(seen["metadata"]["name"])
                 if not waiting:
                     break
-    seconds = time.perf_counter() - start
+    cost = _Cost(time.perf_counter() - start, _cpu_s(process) - cpu_before_s)
     process.kill()
     cluster.clear(keep_nodes=True)
-    return seconds
+    return cost
+
+
+def _cpu_s(process: subprocess.Popen[bytes]) -> float:
+    times = psutil.Process(process.pid).cpu_times()
+    return float(times.user + times.system)
 
 
 def _create(cluster: RealCluster, manifests: list[Manifest]) -> None:

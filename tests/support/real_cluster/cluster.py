@@ -120,10 +120,10 @@ class RealCluster:
 
     @contextmanager
     def ganger(
-        self, store: str, *options: str, through: Sequence[str] = ()
+        self, store: str, *options: str, through: Sequence[str] = (), program: Path = GANGER
     ) -> Iterator[subprocess.Popen[bytes]]:
         """`ganger schedule`, with the token of its service account. It is killed at the end."""
-        command = [GANGER, "--store", store, "schedule", "--kubeconfig", self.kubeconfig, *options]
+        command = [program, "--store", store, "schedule", "--kubeconfig", self.kubeconfig, *options]
         with (self.folder / f"ganger-{next(self._starts)}.log").open("wb") as log:
             starting = Forked if self._forked and not through else subprocess.Popen
             process = starting([*through, *command], stdout=log, stderr=log)
