@@ -1,6 +1,7 @@
 """The pool of connections, against an HTTP server of the test."""
 
 import json
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Event, Semaphore, Thread
 from types import SimpleNamespace
@@ -8,7 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from ganger.schedule.api_requests import STRATEGIC_PATCH, RequestPool, WriteRequest
-from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry
+from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry, UserEntry
+from support.api_servers.scripted_api_server import ScriptedApiServer, http_reply, serving_tls
 
 PATIENCE_S = 60
 
@@ -56,6 +58,22 @@ def test_response_has_status_and_body_and_wakes_the_scheduling_loop(way):
 
 def test_pool_does_not_retry_a_request_that_got_no_response(way):
     assert (way.send("/cut").result(PATIENCE_S).code, way.got) == (0, ["/cut"])
+
+
+def test_a_refused_token_is_replaced_by_the_renewed_one(tmp_path):
+    token = tmp_path / "token"
+    token.write_text("old")
+
+    def refuse_and_renew(_):
+        token.write_text("new")
+        return http_reply({}, "401 Unauthorized")
+
+    with ScriptedApiServer(serving_tls()).answer("/a", refuse_and_renew, http_reply({})).running() as server:
+        cluster = ClusterEntry(server=server.url, insecure_skip_tls_verify=True)
+        access = ClusterAccess(name="test", cluster=cluster, user=UserEntry(token_file=str(token)))
+        with closing(RequestPool(access, leads=lambda: True, wake=lambda: None, environment={})) as pool:
+            assert pool.send(WriteRequest("POST", "/a", {})).result(PATIENCE_S).ok
+    assert [each.headers["authorization"] for each in server.requests] == ["Bearer old", "Bearer new"]
 
 
 def test_urgent_requests_are_sent_first_and_round_robin_across_lanes(way):
