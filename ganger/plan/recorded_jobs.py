@@ -19,6 +19,7 @@ from ganger.domain.findings.stops import StopCause, StopSign
 from ganger.domain.gpus.cards import filter_gpu_resources
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
+from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS
 from ganger.domain.workloads.lives.members import members_of
 from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.stops.merging import merge_signs
@@ -37,6 +38,7 @@ SEEN_LATE: Final = 5 * SECOND
 """The delay after its creationTimestamp (whole seconds) from which an object counts as found late."""
 CLAIM_DEVICES: Final = "claim devices"
 INCOMPLETE: Final = "never had all their Pods, or kept their gates"
+TOO_LARGE: Final = f"ask for more than {MAX_PODS:,} Pods that were not recorded"
 """Reasons why jobs are left out of a load."""
 _DEFAULT_RUN_TIME_S: Final = 3600
 _RETRY_DELAY_US: Final = 15 * 60 * SECOND

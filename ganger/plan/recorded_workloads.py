@@ -24,6 +24,7 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.domain.workloads.lives.demand import DatedDemand
 from ganger.domain.workloads.lives.pod_life import PodLife, SeenTime
@@ -37,6 +38,7 @@ from ganger.plan.recorded_jobs import (
     INCOMPLETE,
     OMITTED_POD_FIELDS,
     SEEN_LATE,
+    TOO_LARGE,
     RecordedJobs,
     RecordedPod,
 )
@@ -239,6 +241,8 @@ class RecordedWorkloads:
     def _job_from_templates(
         self, queued: RecordedWorkload, workload: KueueWorkload, row: JobRow, recorded: RecordedJobs
     ) -> LoadJob | str:
+        if sum(max(each.count, 0) for each in workload.pod_sets) > MAX_PODS:
+            return TOO_LARGE
         pods = list(self._pods_from_templates(queued, workload))
         if any(pod.stored.spec.entries for pod in pods):
             return CLAIM_DEVICES

@@ -25,7 +25,7 @@ from ganger.domain.volumes.facts import VolumeRequest, parse_volume_claim
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.missing_pods import MissingPods
 from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.pods_of_jobs import PodMaker
+from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS, PodMaker
 from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.domain.workloads.trimming.declaration import ReadKind
@@ -52,7 +52,9 @@ def claims_for_missing_pods(
             continue
         left = 0
         if volume.get("name") in pods.role.kept_volumes:
-            names = PodMaker(job.ref.name, {}, job.pods).kept_claim_names(pods.role, volume["name"])
+            # `replicas` can be billions. The claims of scaled-down Pods have the lowest ordinals.
+            examined = pods.role._replace(number=min(pods.role.number, MAX_PODS + len(state.volumes.claims)))
+            names = PodMaker(job.ref.name, {}, job.pods).kept_claim_names(examined, volume["name"])
             left = sum(f"{job.ref.namespace}/{name}" in state.volumes.claims for name in names)
         given = {name: value for name, value in spec.items() if value is not None}
         request = parse_volume_claim("", {"spec": {"storageClassName": default_class, **given}}).request

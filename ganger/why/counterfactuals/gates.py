@@ -1,7 +1,7 @@
 """Make a gated entity ready: remove scheduling gates, create missing members and groups."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from itertools import count, islice
 
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
@@ -165,13 +165,11 @@ def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
 
 def search_missing_pods(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that creates the Pods that groups lack. Terminating Pods do not count."""
-    made = [
+    remedy = _create_pods_remedy(
         manifest for group in context.groups for manifest in _pod_manifests_up_to_min_count(context, group)
-    ]
-    if 0 < len(made) <= _MAX_NEW_PODS:
-        proved = prover.prove(_create_manifests_remedy(made))
-        if proved is not None:
-            yield proved
+    )
+    if remedy is not None and (proved := prover.prove(remedy)) is not None:
+        yield proved
 
 
 def _pod_manifests_up_to_min_count(context: SearchContext, group: Group) -> Iterator[Manifest]:
@@ -184,11 +182,16 @@ def _pod_manifests_up_to_min_count(context: SearchContext, group: Group) -> Iter
 
 def _create_members_remedy(context: SearchContext) -> Remedy | None:
     """Return a remedy that creates the Pods that PodGroups lack. A missing child group cannot be known."""
-    made = [manifest for group in context.groups for manifest in _missing_member_manifests(context, group)]
-    return _create_manifests_remedy(made) if 0 < len(made) <= _MAX_NEW_PODS else None
+    return _create_pods_remedy(
+        manifest for group in context.groups for manifest in _missing_member_manifests(context, group)
+    )
 
 
-def _create_manifests_remedy(pods: Sequence[Manifest]) -> Remedy:
+def _create_pods_remedy(manifests: Iterator[Manifest]) -> Remedy | None:
+    """Return the remedy that creates these Pods; None for none or too many. A minCount can be billions."""
+    pods = list(islice(manifests, _MAX_NEW_PODS + 1))
+    if not 0 < len(pods) <= _MAX_NEW_PODS:
+        return None
     whose = list(dict.fromkeys(_format_pod_group_name(manifest) for manifest in pods))
     return Remedy(
         kind=Fix.CREATE,

@@ -103,9 +103,10 @@ def _new_nodes_across_domains(context: SearchContext, models: Sequence[str]) -> 
     by_outer_domain: dict[str | None, dict[str, list[str]]] = {}
     for model in sorted(models, key=shortfall.new_nodes_needed):
         labels = state.nodes.facts(model).labels
-        if domain := labels.get(inner.topology_key or ""):
+        domain, needed = labels.get(inner.topology_key or ""), shortfall.new_nodes_needed(model)
+        if domain and needed <= _MAX_NEW_NODES:
             domains = by_outer_domain.setdefault(labels.get(root.topology_key or ""), {})
-            domains.setdefault(domain, [model] * shortfall.new_nodes_needed(model))
+            domains.setdefault(domain, [model] * needed)
     plans = (
         [model for nodes in islice(domains.values(), root.min_count) for model in nodes]
         for domains in by_outer_domain.values()

@@ -232,7 +232,7 @@ class _FilterResults:
         said = [mask for _, mask in self._rulings]
         self._said = np.array(said, dtype=np.bool_).reshape(len(said), len(self._names))
         self._hopeless = evaluation.unresolvable
-        self._free = {name: _free_per_node(turn, name) for name, _ in turn.shape.requests}
+        self._free = {name: _free_per_node(turn, name) for name, _ in turn.shape.stated_requests}
 
     def grouped_by_verdict(self) -> tuple[AlikeNodes, ...]:
         """Group the nodes by equal filter results: feasible nodes first, then larger groups."""

@@ -4,6 +4,7 @@ The test is that of the banker's algorithm. Whatever is neither half-started nor
 some day. So is each job that could then get all its Pods. The jobs that are left can never complete.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -11,6 +12,7 @@ from msgspec import structs
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import count_noun
@@ -80,7 +82,7 @@ class NodeDeadlockCheck(Check):
             (
                 name
                 for name in requested
-                if room.count_fitting_pods(_pending_and_deferred_pods(job), name) < _lacking_pod_count(job)
+                if room.count_fitting_shapes(_awaited_shapes(job), name) < _lacking_pod_count(job)
             ),
             PODS,
         )
@@ -102,19 +104,19 @@ def _deferred_pod_count(job: JobView) -> int:
     return sum(role.number for role in job.missing if role.name in later)
 
 
-def _pending_and_deferred_pods(job: JobView) -> list[Pod]:
-    """Return the pending Pods; for a job with one role, plus a stand-in for each Pod created later."""
+def _awaited_shapes(job: JobView) -> Counter[PodShape]:
+    """Count the pending Pods by shape; for a job with one role, also the Pods that are created later."""
+    counts = Counter(pod.spec.shape for pod in job.pending)
     facts = job.parts[0].facts if job.parts else None
-    return [
-        *job.pending,
-        *job.pending[:1] * (_deferred_pod_count(job) if facts and len(facts.roles) == 1 else 0),
-    ]
+    if job.pending and facts and len(facts.roles) == 1:
+        counts[job.pending[0].spec.shape] += _deferred_pod_count(job)
+    return counts
 
 
 def _lacking_pod_count(job: JobView) -> int:
     """Return how many more Pods the job needs on nodes."""
     lacking = (needed_pod_count(job) or len(job.bound) + len(job.pending)) - len(job.bound)
-    awaited = len(_pending_and_deferred_pods(job))
+    awaited = _awaited_shapes(job).total()
     return min(lacking, awaited) if lacking <= len(job.pending) + _deferred_pod_count(job) else lacking
 
 
@@ -123,9 +125,7 @@ def _as_gang(job: JobView) -> JobView:
 
 
 def _is_idle_and_partly_bound(job: JobView) -> bool:
-    return is_idle_until_all_pods_run(job) and 0 < _lacking_pod_count(job) <= len(
-        _pending_and_deferred_pods(job)
-    )
+    return is_idle_until_all_pods_run(job) and 0 < _lacking_pod_count(job) <= _awaited_shapes(job).total()
 
 
 @once_per_state
@@ -149,7 +149,7 @@ def _lasting_pods(state: State, case: Case) -> list[Pod]:
 
 
 def _can_place_remaining_pods(room: FreeRoom, job: JobView) -> bool:
-    return room.count_fitting_pods(_pending_and_deferred_pods(job)) >= _lacking_pod_count(job)
+    return room.count_fitting_shapes(_awaited_shapes(job)) >= _lacking_pod_count(job)
 
 
 def _deadlocked_jobs(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
@@ -172,7 +172,7 @@ def _is_job_blocked_by_other(room: FreeRoom, job: JobView, other: JobView) -> bo
     short = {
         name
         for name in wanted
-        if room.count_fitting_pods(_pending_and_deferred_pods(job), name) < _lacking_pod_count(job)
+        if room.count_fitting_shapes(_awaited_shapes(job), name) < _lacking_pod_count(job)
     } or wanted
     return any(pod.node in nodes and any(map(pod.spec.shape.requested, short)) for pod in other.bound)
 

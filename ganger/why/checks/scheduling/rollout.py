@@ -90,7 +90,8 @@ class StalledRolloutCheck(Check):
             summary = "its rollout waits for a gang that the surge cannot fill"
             why = f"the gang needs {group.min_count} new Pods, and the rollout creates only {members}"
             remedies = _rollout_remedies(stalled, group.min_count)
-            if FreeRoom(case.state).count_fitting_pods([new[0]] * group.min_count) >= group.min_count:
+            whole_gang = {new[0].spec.shape: group.min_count}
+            if FreeRoom(case.state).count_fitting_shapes(whole_gang) >= group.min_count:
                 edits = stalled.replica_set_edits(new=group.min_count, keeps_old=True)
                 remedies.insert(0, _rolling_update_remedy(stalled, "maxSurge", group.min_count, edits))
         elif lacks := _shortage_caused_by_old_pods(stalled):
