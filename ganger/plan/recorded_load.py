@@ -30,6 +30,7 @@ from ganger.domain.state.stored_manifests import (
 from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.jobs.lasting_kinds import PER_NODE_KINDS
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, is_daemon_or_mirror_pod
+from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.times.moments import Moment
 from ganger.plan.load import KueueChange, Load, LoadJob, LoadNode, NodeChange, TemplateIndex
@@ -38,6 +39,7 @@ from ganger.plan.recorded_jobs import (
     INCOMPLETE,
     OMITTED_POD_FIELDS,
     SEEN_LATE,
+    TOO_LARGE,
     RecordedJobs,
     RecordedPod,
 )
@@ -266,6 +268,8 @@ class LoadBuilder:
         if workloads:
             labels = self._queues.node_labels
             return [self._workloads.build_job(each, row, recorded, labels) for each in workloads]
+        if not pods and row.needs > MAX_PODS:
+            return [TOO_LARGE]
         if row.bound is None and not self._have_had_quorum(pods):
             return [INCOMPLETE]
         return [recorded.build_job(row, pods) or INCOMPLETE]

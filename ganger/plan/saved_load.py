@@ -23,7 +23,6 @@ from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.plan.load import CannotPlan, Load
-from ganger.plan.recorded_jobs import TOO_LARGE
 from ganger.plan.recorded_load import LoadBuilder
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ObservationSource, ReadTally, TimedObservation
@@ -75,22 +74,16 @@ def read_load_from_source(source: ObservationSource, name: str, declarations: Se
         **load.left_out,
         **({f"cannot be read, such as {unread[0].key}": len(unread)} if unread else {}),
     }
-    if history.too_large:
-        left_out[TOO_LARGE] = left_out.get(TOO_LARGE, 0) + history.too_large
     has_waits = bool(load.queues) or history.made < len(reading.of_jobs)
     nodes = tuple(replace(each, history=()) for each in load.nodes)  # those that they replaced are not known
     return replace(load, nodes=nodes, limits=limits, left_out=left_out, is_recorded=has_waits)
 
 
 class _PodEndTracker:
-    """Collects when each Pod ended and whether it succeeded.
-
-    `made` counts Pods built from templates, and `too_large` the Jobs with too many Pods for that.
-    """
+    """Collects when each Pod ended and whether it succeeded. `made` counts Pods built from templates."""
 
     def __init__(self) -> None:
         self.begin, self.made = LATEST, 0
-        self.too_large = 0
         self.ends: dict[str, tuple[int | None, bool]] = {}
         self._jobs: dict[str, int | None] = {}
 
@@ -150,8 +143,7 @@ class _PodEndTracker:
         if start is None or uid in owners or spec.path_if_true("suspend"):
             return
         if parallel_pod_count(spec) > MAX_PODS:
-            self.too_large += 1
-            return
+            return  # the load leaves it out, and says so
         owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid, "controller": True}
         template = spec.at("template")
         for number in range(parallel_pod_count(spec)):

@@ -13,6 +13,7 @@ from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
 from ganger.plan.load import CannotPlan
+from ganger.plan.recorded_jobs import TOO_LARGE
 from ganger.plan.recorded_load import LoadBuilder, read_load_from_store
 from ganger.plan.run import simulate_load
 from ganger.plan.saved_load import read_load_from_dump
@@ -72,7 +73,7 @@ def test_a_job_that_was_never_admitted_has_the_pods_of_its_workload(tmp_path):
     assert (load.left_out, job.needs, run(load).jobs) == ({}, 3, 1)
 
 
-def load_of_saved_jobs(path, *ends):
+def load_of_saved_jobs(path, *ends, first_parallelism=1):
     gpus = {"nvidia.com/gpu": "8"}
     spec = {"restartPolicy": "Never", "containers": [{"name": "c", "resources": {"limits": gpus}}]}
     node = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n"}}
@@ -84,7 +85,7 @@ def load_of_saved_jobs(path, *ends):
             "kind": "Job",
             "apiVersion": "batch/v1",
             "metadata": metadata,
-            "spec": {"template": {"spec": spec}},
+            "spec": {"template": {"spec": spec}, "parallelism": 1 if name else first_parallelism},
         }
         items.append(job | {"status": {"startTime": start, "completionTime": f"2026-03-01T{end}:00Z"}})
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
@@ -97,6 +98,21 @@ def test_saved_jobs_without_pods_run_from_their_start_to_their_completion(tmp_pa
     assert (load.is_recorded, run(load).wait_seconds.max) == (False, 3600)
     with pytest.raises(CannotPlan, match="no Job or Pod that has ended"):
         load_of_saved_jobs(tmp_path / "idle.json")
+
+
+def test_a_saved_job_with_too_many_pods_is_left_out_with_a_reason(tmp_path):
+    load = load_of_saved_jobs(tmp_path / "saved.json", "02:00", "03:00", first_parallelism=20_001)
+    assert (len(load.jobs), load.left_out, load.left_out_without_gpus) == (1, {TOO_LARGE: 1}, {})
+
+
+def test_a_workload_with_too_many_pods_is_left_out_with_a_reason(tmp_path):
+    changes = read_changes(FOREIGN / "kueue" / "not-admitted-quota.jsonl")
+    waiting = list(takewhile(lambda each: "07:05:08" not in json.dumps(each), changes))
+    for workload in (each["object"] for each in waiting if each["object"]["kind"] == "Workload"):
+        workload["spec"]["podSets"][0]["count"] = 20_001
+    with observed(tmp_path, waiting) as cluster:
+        load = read_load_from_store(cluster, None, None)
+    assert list(load.left_out) == [TOO_LARGE]
 
 
 def test_first_pod_occupies_a_node_but_runs_only_when_all_pods_are_bound(load):

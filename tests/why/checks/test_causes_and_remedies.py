@@ -109,6 +109,16 @@ def test_half_started_stateful_sets_block_each_other_unless_they_are_services(re
     assert removals == [(("StatefulSet/team/other",), True)] * is_deadlock
 
 
+@pytest.mark.parametrize("replicas", [9, 30_000, 2**31 - 1])
+@pytest.mark.parametrize("memory", ["0", "1Ti"])
+def test_the_shortage_of_a_huge_job_has_its_true_number_of_pods(replicas, memory):
+    spec = spec_of({GPU: "1", "memory": memory}, {GPU: "1"})
+    node = node_with("2")
+    node["status"]["allocatable"]["memory"] = "8Ti"
+    main = answer([node, *stateful_set("train", spec, HALF, replicas=replicas)], TRAIN).findings[0]
+    assert main.summary.startswith(f"it needs room for {replicas} Pods of 1 {GPU}")
+
+
 @pytest.mark.parametrize(("kind", "is_deadlock"), [("ReplicaSet", True), ("Job", False)])
 def test_deadlock_is_reported_if_third_workload_is_replica_set_not_job(kind, is_deadlock):
     spec = spec_of({GPU: "1"}, {GPU: "1"})

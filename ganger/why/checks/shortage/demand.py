@@ -1,7 +1,8 @@
 """The Pods that must get nodes together, for each choice of groups with which a job could start."""
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
-from itertools import islice, product, repeat
+from collections import Counter
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice, product
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -89,20 +90,18 @@ def demand_of_whole_job(case: Case) -> GroupDemand:
     """Return the demand of a job without a group, if all the Pods that it needs must run at once."""
     job = case.job
     running = [pod for pod in job.bound if pod.deletion is None]
-    stand_ins = list(_stand_ins_for_missing_pods(job))
-    waiting = [*job.pending, *stand_ins]
-    uncounted = sum(role.number for role in job.missing) - len(stand_ins)
-    needed = job.needed - len(running) - uncounted if job.needed else len(waiting)
-    return demand_of_pods(case, waiting, needed, running)
+    copies = _missing_pods_by_example(job)
+    uncounted = sum(role.number for role in job.missing) - copies.total()
+    needed = job.needed - len(running) - uncounted if job.needed else len(job.pending) + copies.total()
+    return demand_of_pods(case, job.pending, needed, running, copies=copies)
 
 
-def _stand_ins_for_missing_pods(job: JobView) -> Iterator[Pod]:
-    """Yield a pending Pod of the same role for each missing Pod: a controller creates its Pods in steps."""
+def _missing_pods_by_example(job: JobView) -> Counter[str]:
+    """Count the Pods that are not created yet, by the key of a pending Pod of their role."""
+    copies = Counter[str]()
     facts = job.parts[0].facts if job.parts else None
     if facts is None or not job.missing:
-        return
-    from ganger.why.trial.admitted_gangs import MAX_PLANNED_PODS
-
+        return copies
     examples = {
         facts.roles[index].name: pod
         for pod in job.pending
@@ -110,7 +109,8 @@ def _stand_ins_for_missing_pods(job: JobView) -> Iterator[Pod]:
     }
     for role in job.missing:
         if role.name in examples:
-            yield from repeat(examples[role.name], min(role.number, MAX_PLANNED_PODS))
+            copies[examples[role.name].key] += role.number
+    return copies
 
 
 def demand_of_pods(
@@ -119,19 +119,25 @@ def demand_of_pods(
     needed: int,
     running: Sequence[Pod] = (),
     required: frozenset[str] = frozenset(),
+    copies: Mapping[str, int] = {},
 ) -> GroupDemand:
     """Return the demand of any `needed` of `pods`, which include the Pods with the keys `required`.
 
+    `copies` says, by the key of a Pod, how many further Pods are like it.
     If the scheduler may leave Pods out, each kind of Pod counts as if those left out were of that kind.
     """
-    spare = max(len(pods) - max(needed, 1), 0)
+
+    def count_with_copies(some: Sequence[Pod]) -> int:
+        return sum(1 + copies.get(pod.key, 0) for pod in some)
+
+    spare = max(count_with_copies(pods) - max(needed, 1), 0)
     waiting = _by_counted_shape(case.state, pods, merges_kinds=spare > 0)
     placed: dict[Hashable, list[Pod]] = {}
     for shape, equal in _by_counted_shape(case.state, running, merges_kinds=True).items():
         placed.setdefault(kind_of(shape).requests, []).extend(equal)
     pod_sets = []
     for shape, equal in waiting.items():
-        number = max(len(equal) - spare, sum(pod.key in required for pod in equal))
+        number = max(count_with_copies(equal) - spare, sum(pod.key in required for pod in equal))
         if number > 0:
             peers = tuple(placed.get(kind_of(shape).requests, ()))
             disk_user = equal[0] if disk_requirements(shape) else None
