@@ -16,6 +16,7 @@ from ganger.domain.errors import GangerError
 from ganger.testing import manifests
 from ganger.testing.manifests import GPU, budget, child_composite, composite, group_with_pods, node, pod
 from ganger.testing.memory_cluster import MemoryCluster
+from support.commands import cli_world
 from support.commands.forking import python
 from support.objects.build import Manifest
 from support.objects.gang_jobs import gang_jobs, nodes_in_racks
@@ -154,10 +155,26 @@ def test_clusters_that_found_a_fault_are_answered_within_the_caps(name, tmp_path
     ask_in_child_process(variants_of(name), tmp_path)
 
 
-@pytest.mark.slow(one_in=70, ci_one_in=9)
+@pytest.mark.slow(one_in=70, ci_one_in=12)
 @pytest.mark.parametrize("name", [name for name in (*STORED, *DUMPS) if name not in CHOSEN])
 def test_largest_numbers_of_each_kind_are_answered_within_the_caps(name, tmp_path):
     ask_in_child_process(variants_of(name), tmp_path)
+
+
+def test_the_largest_minimum_gets_its_cause_and_a_tested_remedy(tmp_path, capsys, monkeypatch):
+    memory = (
+        cli_world.MemoryCluster(tmp_path).apply(node("n"), *group_with_pods("big", INT32, [1, 1])).wait(1)
+    )
+    memory.store.close()
+    printed = cli_world.Ganger(capsys, monkeypatch)(
+        "why", "pg/big", "--store", str(tmp_path / "ganger.db")
+    ).out
+    assert "2 of 2147483647 members exist" in printed
+    assert "lower minCount to 2, if it can run with 2 (tested)" in printed
+
+
+def test_the_table_of_nodes_has_no_column_for_claimed_gpus_under_the_policy_gpu(tmp_path):
+    ask_in_child_process([AskedCluster("one Pod", stored_claims()[:-3], "gpu")], tmp_path)
 
 
 def ask_in_child_process(clusters: Iterable[AskedCluster], folder: Path) -> None:
