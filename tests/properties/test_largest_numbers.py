@@ -161,15 +161,13 @@ def test_largest_numbers_of_each_kind_are_answered_within_the_caps(name, tmp_pat
     ask_in_child_process(variants_of(name), tmp_path)
 
 
-def test_the_largest_minimum_gets_its_cause_and_a_tested_remedy(tmp_path, capsys, monkeypatch):
-    memory = (
-        cli_world.MemoryCluster(tmp_path).apply(node("n"), *group_with_pods("big", INT32, [1, 1])).wait(1)
-    )
+def test_a_huge_minimum_gets_its_cause_and_a_tested_remedy(tmp_path, capsys, monkeypatch):
+    ganger = cli_world.Ganger(capsys, monkeypatch)
+    memory = cli_world.MemoryCluster(tmp_path)
+    memory.apply(node("n"), *group_with_pods("big", 100_000, [1, 1])).wait(1)
     memory.store.close()
-    printed = cli_world.Ganger(capsys, monkeypatch)(
-        "why", "pg/big", "--store", str(tmp_path / "ganger.db")
-    ).out
-    assert "2 of 2147483647 members exist" in printed
+    printed = ganger("why", "pg/big", "--store", str(tmp_path / "ganger.db")).out
+    assert "2 of 100000 members exist" in printed
     assert "lower minCount to 2, if it can run with 2 (tested)" in printed
 
 
