@@ -121,6 +121,8 @@ def _decode_body(body: bytes, media_type: str) -> dict[str, Any]:
     documents = read_documents(body, "body", most_of_yaml=MAX_YAML_VALUES)
     if len(documents) != 1:
         raise BadRequest(f"body: must be one object, not {len(documents)}")
+    if media_type != _JSON and json_size(documents[0].value) > MAX_BODY_BYTES:  # aliases repeat their text
+        raise _too_large_error()
     return documents[0].value
 
 

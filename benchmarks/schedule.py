@@ -177,6 +177,7 @@ def _cost_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: 
     start, waiting = time.perf_counter(), set(members)
     bound = {"watch": "true", "fieldSelector": "spec.nodeName!="}
     while waiting:  # the server ends a watch that falls behind
+        assert process.poll() is None, f"{name} has ended"
         with cluster.client.stream("GET", "/api/v1/namespaces/default/pods", params=bound) as watch:
             for line in watch.iter_lines():
                 if node_of(seen := json.loads(line)["object"]):

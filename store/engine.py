@@ -26,6 +26,8 @@ from ganger.store.errors import (
     NotAStore,
     SchemaOutdated,
     StoreError,
+    StoreFull,
+    StoreLocked,
     StoreMissing,
     StoreReadOnly,
     StoreUnavailable,
@@ -339,9 +341,13 @@ def _ensure_write_ahead_log(store: Store) -> None:
     if store.read_only or not isinstance(store.backend, SQLite):
         return
     path = sqlite_path(store.url)
-    if path is None or not is_write_protected(path):
+    if path is not None and is_write_protected(path):
+        return
+    try:
         with store.translated_errors:
             use_write_ahead_log(store.engine)
+    except (StoreFull, StoreLocked, StoreReadOnly) as error:  # it can still be read
+        log.warning("the store was not switched to WAL mode, so its readers block writes: %s", error)
 
 
 def _upgrade_schema(store: Store, *, timeout_s: float) -> None:

@@ -119,7 +119,7 @@ class EventLog:
             yield view
 
     def is_fork(self) -> bool:
-        with self.store.read_transaction() as connection:
+        with self._read_transaction() as connection:
             return self._reader.is_fork(connection)
 
     def last_recorder_commit_time(self) -> int | None:
@@ -450,7 +450,6 @@ class EventLog:
         `lost` is an earlier try whose connection broke. If that try did commit, its outcomes are returned.
         """
         with self._lock_stream() as (connection, head):
-            self._check_not_rewound(connection, self.seen.head, LogHead(head.position, head.hash, head.at_us))
             if lost is not None:
                 last, outcomes = lost
                 if self._reader.hash_at(connection, last.position) == last.hash:
@@ -516,7 +515,10 @@ class EventLog:
         held, self._held = self._held, None
         if held is None:
             with self.store.write_transaction(checks_release=False) as connection:
-                yield connection, self.store.backend.lock_stream(connection, self.stream)
+                head = self.store.backend.lock_stream(connection, self.stream)
+                stored = LogHead(head.position, head.hash, head.at_us)
+                self._check_not_rewound(connection, self.seen.head, stored)
+                yield connection, head
         else:
             with held.transaction:
                 yield held.connection, held.head

@@ -144,7 +144,8 @@ async def create(
     def prepare() -> Admission:
         unknown.reject_unknown_if_strict(manifest)
         batch = _current_batch(served)
-        return PreparedAdmission(batch.admission_of_new_object(manifest, namespace=namespace), batch)
+        admission = batch.admission_of_new_object(manifest, namespace=namespace)
+        return PreparedAdmission(admission, batch, served.cluster.lock)
 
     if json_size(manifest) < SMALL_BODY_BYTES:  # a change of thread would cost more than its admission
         unknown.reject_unknown_if_strict(manifest)
@@ -191,7 +192,9 @@ async def replace(
         with suppress(_LargeObject):
             answer = await submit(partial(replacing, only_if_small=True))
     if answer is None:
-        prepared = await _prepare_in_thread(lambda: PreparedAdmission(replacing, _current_batch(served)))
+        prepared = await _prepare_in_thread(
+            lambda: PreparedAdmission(replacing, _current_batch(served), served.cluster.lock)
+        )
         answer = await submit(prepared)
     if answer.shown is None:  # it was deleted with its last finalizer
         return json_reply(resource.with_type_meta(replacing.manifest), warnings=answer.outcome.warnings)
@@ -251,7 +254,9 @@ async def replace_configuration(
     """Replace the scheduler's configuration, and respond with the new one. Raises Invalid."""
 
     def prepare() -> PreparedAdmission[ParsedConfiguration]:
-        return PreparedAdmission(lambda _: read_configuration(document), _current_batch(served))
+        return PreparedAdmission(
+            lambda _: read_configuration(document), _current_batch(served), served.cluster.lock
+        )
 
     prepared = await _prepare_in_thread(prepare)
     answer = await _submit_request(
@@ -272,7 +277,7 @@ def is_dry_run(values: list[str] | None) -> bool:
 
 
 def _current_batch(served: ServedCluster) -> Batch:
-    """Return an empty batch on the newest durable State, which can be read without the lock."""
+    """Return an empty batch on the newest durable State. Its reads need the lock."""
     with served.cluster.lock:
         served.cluster.refresh()
         return served.cluster.new_batch()

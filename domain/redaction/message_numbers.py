@@ -8,10 +8,11 @@ message needs its phrase here.
 import re
 from typing import Final
 
-_COUNT: Final = r"\d{1,6}"
+_COUNT: Final = r"\d{1,5}"
 _INT32: Final = r"-?\d{1,10}"
-_AMOUNT: Final = r"\d+(?:\.\d+)?(?:[numkMGTPE]|[KMGTPE]i|e\d+)?"
-_QUOTAS: Final = rf"(?:[^\s=,]+={_AMOUNT},?)+"
+_AMOUNT: Final = r"\d{1,19}(?:\.\d{1,19})?(?:[numkMGTPE]|[KMGTPE]i|e\d{1,2})?"
+_QUOTAS: Final = rf"[^\s=,]+={_AMOUNT}(?:,[^\s=,]+={_AMOUNT})*,?"
+_SHORT_DECIMAL: Final = rf"{_COUNT}(?:\.\d{{1,6}})?"
 
 _COUNTED_THINGS: Final = (
     *("nodes?", "[Pp]ods?", "tasks?", "groups?", "placements", "victims", "items?", r"workload\(s\)"),
@@ -27,7 +28,7 @@ _PHRASES: Final = (
     r"(?:\d{1,3}h)?(?:\d{1,2}m)?\d{1,3}s",
     r"v1\.\d{1,2}",
     # Schedulers
-    rf"(?:{_COUNT}(?:/| of (?:its |the )?| out of ))?{_COUNT} (?:{'|'.join(_COUNTED_THINGS)})",
+    rf"(?<!=)(?:{_COUNT}(?:/| of (?:its |the )?| out of ))?{_COUNT} (?:{'|'.join(_COUNTED_THINGS)})",
     rf"(?:minCount|minGroupCount|minimum threshold) \({_INT32}\)",
     rf"(?:pods number:|minMember of group:|Total nodes:|hierarchy depth(?: is)?|room for) {_COUNT}",
     rf"{_COUNT} (?:optimistic rejection|rejection in)",
@@ -38,14 +39,15 @@ _PHRASES: Final = (
     # Queues and quotas
     rf", requested: {_QUOTAS} used: {_QUOTAS} limited: {_QUOTAS}",
     rf"(?:podsets requests|podset request|maximum capacity) \({_AMOUNT}(?: > {_AMOUNT})?\)",
-    rf"{_AMOUNT} more needed",
+    rf"in flavor [-\w.]*[a-z][-\w.]*, {_AMOUNT} more needed",
     rf"usage per (?:Container|Pod) is {_AMOUNT}(?:, but (?:limit|request) is {_AMOUNT})?",
     rf"priority: {_INT32} \(base: {_INT32}, boost: {_INT32}\)",
-    rf"GPU: {_AMOUNT}|{_AMOUNT} \((?:cores|GB)\)",
+    rf"GPU: {_SHORT_DECIMAL}|(?<!=){_SHORT_DECIMAL} \((?:cores|GB)\)",
     # Autoscalers
     rf"{_COUNT}->{_COUNT} \(max: {_COUNT}\)",
     # The kubelet, and controllers that report how a container ended
     rf"requested: {_AMOUNT}, used: {_AMOUNT}, capacity: {_AMOUNT}",
+    rf"Requested: {_COUNT}, Available: {_COUNT}",
     rf"Threshold quantity: {_AMOUNT}, available: {_AMOUNT}",
     rf"was using {_AMOUNT}, request is {_AMOUNT}",
     r"(?:[Ee]xit ?[Cc]ode|exit status|exited with code):? ?\d{1,3}(?:,Signal:\d{1,2})?",

@@ -60,8 +60,8 @@ class CommittingLog(FoldedLog):
         """Call `write`, which reads the State and commits at most once, and return its result.
 
         If another process was faster, the others wait while this one catches up and calls `write` again.
-        Otherwise a slow process could be overtaken for ever. Raises PositionConflict if the lock was lost
-        with its connection, and the log has grown.
+        Otherwise a slow process could be overtaken for ever. Raises PositionConflict or CommitConflict if
+        the lock was lost with its connection, and the log has grown.
         """
         with self.lock:
             if not self._locked_writes_left:
@@ -71,7 +71,7 @@ class CommittingLog(FoldedLog):
                     self._locked_writes_left = LOCKED_WRITES
                     self.refresh()
             position = self.state.position  # before the lock, since loading a State can save a snapshot
-            with self.log.locked_until_append():
+            with self._log_after_clock_check().locked_until_append():
                 events = list(self.read_events(position))
                 self._fold_or_drop_state(events)
                 self._notify(events)

@@ -8,7 +8,6 @@ transaction. If another process has written in the meantime, the work is done ag
 import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from ganger.domain.errors import GangerError, PositionConflict
@@ -124,10 +123,16 @@ class Decider:
         if first is None:
             self.cluster.state.nodes.update_columns()  # now, since nothing else is due
             return False
+        is_slow = time.perf_counter() - began > self.limits.seconds
+        if is_slow and self._commit_if_still_valid(first, began):  # rather than make it again under a lock
+            self.behind = True
+            return True
         try:
             return self.cluster.write_in_turn(lambda: self._commit_due_decisions(first, began))
-        except PositionConflict:  # the store may have ended the lock, because a decision took too long
-            self._commit_next_decision_without_lock()
+        except (PositionConflict, CommitConflict):  # the store ends a lock if a decision takes too long
+            self.cluster.refresh()
+            if (decision := decide(self.cluster.state, self.cluster.clock.now())) is not None:
+                self._commit_if_still_valid(decision, began)
             return True
 
     def _commit_due_decisions(self, made: Decision, began: float) -> bool:
@@ -145,12 +150,14 @@ class Decider:
         self._report_latencies(run.made)
         return True
 
-    def _commit_next_decision_without_lock(self) -> None:
-        began = time.perf_counter()
-        self.cluster.refresh()
-        if (decision := decide(self.cluster.state, self.cluster.clock.now())) is not None:
-            with suppress(CommitConflict):  # the next step decides again
-                self._commit_one_decision(decision, began)
+    def _commit_if_still_valid(self, decision: Decision, began: float) -> bool:
+        """Commit one decision without making other processes wait; False if their events forbid it."""
+        try:
+            self._commit_one_decision(decision, began)
+        except CommitConflict:
+            self.cluster.refresh()
+            return False
+        return True
 
     def _commit_one_decision(self, decision: Decision, began: float) -> None:
         self.cluster.commit(decision, epoch=self.epoch)

@@ -1,16 +1,18 @@
 """Admission before the cluster's lock, so that a large object does not make all writers wait.
 
 Admission is a pure function of the manifest and of a few reads, such as the PriorityClasses and the stored
-object. So it runs first without the lock, and its reads are noted. Under the lock, only these reads are
-repeated. If they give the same, so would admission, and its result or refusal holds. Otherwise it runs again.
+object. So it runs first with the lock only for each read, and the reads are noted. In the transaction, only
+these reads are repeated. If they give the same, so would admission, and its result or refusal holds.
+Otherwise it runs again, unless the request was invalid: that was true while the client waited.
 """
 
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, TypeVar
 
-from ganger.domain.errors import Refused
+from ganger.domain.errors import BadRequest, Invalid, Refused
 from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.state.objects import PriorityClassFacts
+from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import ObjectRead, RequestView
 
 Result = TypeVar("Result")
@@ -20,9 +22,9 @@ Seen = TypeVar("Seen")
 class PreparedAdmission(Generic[Result]):
     """Runs `admit` on `view` at once. A later call with a newer view gives what `admit` would give for it."""
 
-    def __init__(self, admit: Callable[[RequestView], Result], view: RequestView) -> None:
+    def __init__(self, admit: Callable[[RequestView], Result], view: RequestView, lock: FairLock) -> None:
         self._admit = admit
-        self._reads = _NotedReads(view)
+        self._reads = _NotedReads(view, lock)
         self._result: Result | Refused
         try:
             self._result = admit(self._reads)
@@ -30,7 +32,8 @@ class PreparedAdmission(Generic[Result]):
             self._result = refusal.with_traceback(None)  # its frames hold the decoded object
 
     def __call__(self, view: RequestView) -> Result:
-        if not self._reads.are_same_in(view):
+        is_invalid = isinstance(self._result, BadRequest | Invalid)
+        if not is_invalid and not self._reads.are_same_in(view):
             return self._admit(view)
         if isinstance(self._result, Refused):
             raise self._result
@@ -38,9 +41,10 @@ class PreparedAdmission(Generic[Result]):
 
 
 class _NotedReads:
-    """A RequestView that notes each read with its answer."""
+    """A RequestView that makes each read under the cluster's `lock`, and notes it with its answer."""
 
-    def __init__(self, view: RequestView) -> None:
+    def __init__(self, view: RequestView, lock: FairLock) -> None:
+        self._lock = lock
         self._view = view
         self._noted: list[tuple[Callable[[RequestView], object], object]] = []
 
@@ -72,6 +76,7 @@ class _NotedReads:
         return self._note(lambda view: view.has_child_groups(composite))
 
     def _note(self, read: Callable[[RequestView], Seen]) -> Seen:
-        seen = read(self._view)
+        with self._lock:
+            seen = read(self._view)
         self._noted.append((read, seen))
         return seen

@@ -154,8 +154,10 @@ def _checkpoint_under_write_lock(writer: Connection) -> None:
     SQLite's automatic checkpoint runs without that lock. Up to 3.51.2, it can miss that another process has
     just started the log again, and later skip committed pages. Source: sqlite.org/wal.html, "The WAL-Reset
     Bug". Only a transaction that begins after the checkpoint can start the log again.
+
+    If the file cannot grow, the log keeps the pages, and may still have room for a prune.
     """
-    with writer.engine.connect() as other:
+    with writer.engine.connect() as other, suppress(sqlite3.OperationalError):
         _driver_of(other).execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
     _driver_of(writer).execute("ROLLBACK")
     _driver_of(writer).execute("BEGIN IMMEDIATE")
@@ -270,8 +272,8 @@ class SQLite:
             except UnicodeDecodeError as error:  # SQLite's message quotes the damaged part of the schema
                 raise sqlite3.DatabaseError(f"{_NOT_UTF8}: {error}") from error
             connection.execute("PRAGMA foreign_keys = ON")
-            _, _, file = connection.execute("PRAGMA database_list").fetchone()
-            record.info[_WAL_PATH] = f"{file}-wal"
+            (file,) = connection.execute("SELECT CAST(file AS BLOB) FROM pragma_database_list").fetchone()
+            record.info[_WAL_PATH] = f"{os.fsdecode(file)}-wal"
             connection.execute("PRAGMA wal_autocheckpoint = 0")  # see _checkpoint_under_write_lock
             connection.execute(f"PRAGMA journal_size_limit = {WAL_LIMIT}")
             # Not `mode=ro`: such a connection cannot remove the -wal and -shm files when it closes.

@@ -36,6 +36,14 @@ def test_a_copy_is_switched_by_an_upgrade_that_has_nothing_else_to_do(copied):
     assert journal_mode(copied) == "wal"
 
 
+def test_a_copy_that_cannot_be_switched_opens_with_a_warning(copied, caplog):
+    with closing(sqlite3.connect(copied, isolation_level=None)) as reader:
+        reader.execute("BEGIN")
+        reader.execute("SELECT * FROM events").fetchall()
+        open_store(f"sqlite:///{copied}?timeout=0", create=False).close()
+    assert "was not switched to WAL mode" in caplog.text
+
+
 def write_pages(store, transactions):
     for _ in range(transactions):
         with store.write_transaction() as connection:

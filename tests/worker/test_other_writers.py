@@ -81,6 +81,39 @@ def end_connection_of_lock(store):
         )
 
 
+def test_a_slow_decision_that_is_still_valid_is_not_made_again(sqlite_store, monkeypatch):
+    cluster, other = open_cluster(sqlite_store), open_cluster(sqlite_store)
+    cluster.apply([node("n", cpu="8"), *gang("a"), *gang("b")])
+    decide, names = cycle_worker.decide, count()
+
+    def decide_slowly(state, now):
+        other.apply([node(f"small-{next(names)}", cpu="1m")])
+        return decide(state, now)
+
+    monkeypatch.setattr(cycle_worker, "decide", decide_slowly)
+
+    assert Worker(cluster, limits=Limits(seconds=0)).step()
+    assert (cluster.state.pods["default/a-0"].node, next(names)) == ("n", 1)
+
+
+def test_a_lock_that_is_lost_with_a_single_decision_is_no_error(postgres_store, monkeypatch):
+    cluster, other = open_cluster(postgres_store), open_cluster(postgres_store)
+    cluster.apply([node("n", cpu="8"), *gang("a")])
+    decide, cpus = cycle_worker.decide, count(100)
+
+    def decide_slowly(state, now):
+        end_connection_of_lock(postgres_store)
+        other.apply([node("n", cpu=str(next(cpus)))])
+        return decide(state, now)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(cycle_worker, "decide", decide_slowly)
+        assert Worker(cluster).step()
+
+    assert Worker(cluster).step()
+    assert cluster.state.pods["default/a-0"].node == "n"
+
+
 def test_a_decision_that_outlasts_the_lock_is_committed_without_it(postgres_store, monkeypatch):
     cluster, other = open_cluster(postgres_store), open_cluster(postgres_store)
     cluster.apply([node("n", cpu="8"), *gang("a"), *gang("b")])
@@ -89,6 +122,7 @@ def test_a_decision_that_outlasts_the_lock_is_committed_without_it(postgres_stor
     def decide_slowly(state, now):
         end_connection_of_lock(postgres_store)
         other.apply([node(f"small-{next(names)}", cpu="1m")])
+        cluster.log.head()  # as any reader does, which must not look as if the store went back
         return decide(state, now)
 
     monkeypatch.setattr(cycle_worker, "decide", decide_slowly)

@@ -13,7 +13,7 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.go_types import WrongTypes
 from ganger.domain.admission.api_types.scheduling import Workload
-from ganger.domain.errors import AlreadyExists, FieldError
+from ganger.domain.errors import AlreadyExists, FieldError, Invalid
 from ganger.domain.kube.kinds import POD
 from ganger.worker.prepared_admission import PreparedAdmission
 from support.objects.build import node, pod
@@ -107,7 +107,7 @@ def test_large_objects_and_patches_are_validated_before_the_lock(api: Api, error
 def test_a_prepared_admission_is_repeated_only_if_what_it_read_has_changed(api: Api) -> None:
     cluster = api.served.cluster
     batch = cluster.new_batch()
-    prepared = PreparedAdmission(batch.admission_of_new_object(pod("p"), namespace=None), batch)
+    prepared = PreparedAdmission(batch.admission_of_new_object(pod("p"), namespace=None), batch, cluster.lock)
     admitted = prepared(batch)
     api.post(PODS, pod("other"))
     assert prepared(cluster.new_batch()) is admitted
@@ -120,9 +120,32 @@ def test_a_prepared_refusal_ends_with_its_reason(api: Api) -> None:
     cluster = api.served.cluster
     batch = cluster.new_batch()
     admission = batch.admission_of_new_object(pod_with(priorityClassName="high"), namespace=None)
-    prepared = PreparedAdmission(admission, batch)
+    prepared = PreparedAdmission(admission, batch, cluster.lock)
     api.post("/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": "high"}, "value": 7})
     assert prepared(cluster.new_batch()).object["spec"]["priority"] == 7
+
+
+def test_a_prepared_admission_locks_each_read_and_does_not_validate_an_invalid_object_again(api):
+    cluster, was_locked = api.served.cluster, []
+
+    def admission(view):
+        view.read("Pod", "default/p")
+        raise Invalid("it is invalid")
+
+    batch = cluster.new_batch()
+    batch.read = lambda *_: was_locked.append(cluster.lock.is_locked)
+    prepared = PreparedAdmission(admission, batch, cluster.lock)
+    api.post(PODS, pod("p"))
+    with pytest.raises(Invalid):
+        prepared(batch)
+    assert was_locked == [True]
+
+
+def test_yaml_aliases_may_not_expand_a_body_beyond_the_limit(api):
+    body = f"metadata: {{name: p}}\na: [&a {'x' * 10_000}{', *a' * 400}]\n"
+    assert (
+        api.client.post(PODS, content=body, headers={"Content-Type": "application/yaml"}).status_code == 413
+    )
 
 
 def test_a_json_patch_gives_the_same_when_it_is_applied_again() -> None:

@@ -36,6 +36,9 @@ def redacted_numbers(message: str) -> list[str]:
         "account 1234-5678 nodes",
         "exit code 123456789012",
         "code 4711",
+        "Xid on GPU: 1324021012345, account=123456789012 (GB), account=47110 Failed",
+        "employee 482913 required, account 123456789012 more needed",
+        ", requested: " + "a=11" * 100,
         "accounts[123456789012]",
     ],
 )
@@ -55,6 +58,7 @@ def test_a_number_that_can_identify_someone_is_hidden(message: str) -> None:
         "minCount (4) cannot be satisfied: 3 scheduled, 0 remaining",
         "pod group is not ready, 3 Pending, 3 minAvailable; Pending: 1 Schedulable, 2 Unschedulable",
         "Resources were found for 1 pods while 2 are required",
+        "Requested: 8, Available: 7",
         "Pod: a.b exited with code 137",
         "back-off 5m0s restarting failed container",
         "spec.containers[0].resources.requests: must be less than or equal to cpu limit of 500m",
