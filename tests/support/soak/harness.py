@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import timedelta
-from itertools import count
+from itertools import chain, count
 from pathlib import Path
 from random import Random
 from threading import Event, Thread
@@ -20,7 +20,7 @@ from support.commands.serving import GANGER, Server, serving
 from support.soak.acknowledged import Acknowledged, Change
 from support.soak.clients import groups_path, pods_path
 from support.soak.figures import Figures
-from support.soak.log_check import WrongLog, lost_changes, overcommitted_nodes, read_events, wrong_decisions
+from support.soak.log_check import Judge, WrongLog, lost_changes, read_events, wrong_decisions
 from support.stores.postgres import Postgres
 
 PATIENCE_S: Final = 60
@@ -176,15 +176,15 @@ class Harness:
         told = f"{took:.1f} s" if done else "for ever"
         self.figures.check(done and took <= most_s, f"it takes {told} {what}, more than {most_s:.0f} s")
 
-    def check(self, store: str, acknowledged: Acknowledged) -> None:
-        """Check the servers' answers, and the whole log of their `store`."""
+    def check(self, store: str, acknowledged: Acknowledged, *judges: Judge) -> None:
+        """Check the servers' answers, and the whole log of their `store`, also by further `judges`."""
         self.figures.acknowledged += len(acknowledged)
         self.figures.latency_s = max(self.figures.latency_s, acknowledged.latency_s)
         for defect in acknowledged.defects:
             self.figures.check(False, defect)
-        self.check_log(store, acknowledged)
+        self.check_log(store, acknowledged, *judges)
 
-    def check_log(self, store: str, acknowledged: Iterable[Change]) -> None:
+    def check_log(self, store: str, acknowledged: Iterable[Change], *judges: Judge) -> None:
         """The log of `store` has to hold what was acknowledged, and only decisions that may be made."""
         export = self.command(store, "log", "export")
         export.check_returncode()
@@ -196,7 +196,7 @@ class Harness:
         for change in lost_changes(events, acknowledged):
             self.figures.lost += 1
             self.figures.check(False, f"acknowledged, and not in the log: {change}")
-        for fault in (*wrong_decisions(events), *overcommitted_nodes(events)):
+        for fault in chain(wrong_decisions(events), *(judge(events) for judge in judges)):
             self.figures.check(False, fault)
         replay = self.command(store, "replay")
         told = replay.stdout.decode()

@@ -6,12 +6,13 @@ Nothing of ganger is used here, so that a defect cannot hide behind itself.
 import hashlib
 import json
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from support.soak.acknowledged import Change
 
 Event = Mapping[str, Any]
+Judge = Callable[[Sequence[Event]], Iterator[str]]
 
 
 class WrongLog(Exception):
@@ -91,7 +92,10 @@ def _partial_gangs(
 
 
 def overcommitted_nodes(events: Sequence[Event]) -> Iterator[str]:
-    """Yield a message for each binding after which the Pods of a node request more cpu than it has."""
+    """Yield a message for each binding after which the Pods of a node request more cpu than it has.
+
+    It reads only whole cores and millicores, and does not follow changes of a node or a request.
+    """
     allocatable: dict[str, int] = {}
     requested: dict[str, int] = {}  # by Pod
     node_of: dict[str, str] = {}  # of the Pods that have not ended

@@ -22,6 +22,7 @@ from support.commands.serving import TIMEOUT_S, Server
 from support.soak.acknowledged import Acknowledged
 from support.soak.clients import TRY_AGAIN, groups_path, pods_path, writing
 from support.soak.harness import CPUS_PER_NODE, NODES, PATIENCE_S, Harness
+from support.soak.log_check import overcommitted_nodes
 
 MOST_S: Final = 10
 """From the last Pod of a gang that fits to its binding."""
@@ -135,7 +136,7 @@ def serving_full_cluster(
         started += [stack.enter_context(harness.serving(store)) for _ in range(servers - 1)]
         load = MixedLoad(harness, started)
         yield load
-    harness.check(store, load.acknowledged)
+    harness.check(store, load.acknowledged, overcommitted_nodes)
 
 
 def _gang(name: str, size: int, cpu: str) -> list[Manifest]:
