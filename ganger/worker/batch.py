@@ -1,6 +1,6 @@
 """The changes of one request: objects are admitted one after the other, and each sees the ones before it."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
 
@@ -8,11 +8,9 @@ import msgspec
 
 from ganger.domain.admission import admit
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE
-from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 from ganger.domain.admission.deletion import Removal, delete, finish_group_deletion, finish_pod_deletion
 from ganger.domain.admission.faults import forbidden_error
-from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_from_template
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.kube.version_rules import ClusterVersion
@@ -34,6 +32,7 @@ from ganger.worker.object_views import (
     visible_record_of,
     with_time_based_condition,
 )
+from ganger.worker.workload_groups import pod_groups_to_apply, templates_by_generated_group
 
 if TYPE_CHECKING:
     from ganger.domain.admission.configuration.read import ParsedConfiguration
@@ -398,7 +397,7 @@ class Batch:
             if kind is POD_GROUP and self.is_labelled_gang(key):
                 raise forbidden_error(kind, key.partition("/")[2], f"{_STANDS_FOR_LABELS}: change the labels")
             # The PodGroups that the object needs come first in the log, so that a replay finds them.
-            for group in list(_pod_groups_to_apply(self, kind, admitted.object)):
+            for group in list(pod_groups_to_apply(self, kind, admitted.object)):
                 self.apply(group, namespace=None)
             known = (kind.name, key) in self._changed or record_of(self._state, kind.name, key) is not None
             suffix = "Updated" if known and admitted.change != "created" else "Added"
@@ -421,7 +420,7 @@ class Batch:
             return RequestOutcome(kind, key, "terminating", removal.object)
         # A Workload's generated PodGroups are removed with it. The removal of a Pod or a group may let its
         # terminating parent go too.
-        for name in _templates_by_generated_group(self, before) if kind is WORKLOAD else ():
+        for name in templates_by_generated_group(self, before) if kind is WORKLOAD else ():
             self.remove(POD_GROUP, POD_GROUP.key_of(before["metadata"]["namespace"], name))
         self._record_change(kind, key, None)
         self.add_event(_deleted_payload(kind, key, before), stored)
@@ -516,90 +515,3 @@ def _group_and_node_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
 def _pod_group_key(pod: Mapping[str, Any]) -> str | None:
     name = pod["spec"].get("schedulingGroup", {}).get("podGroupName")
     return None if name is None else f"{pod['metadata']['namespace']}/{name}"
-
-
-# The PodGroups that follow a Workload: for Pods with the `workloadRef` of Kubernetes 1.35, and of Jobs.
-
-
-def _pod_groups_to_apply(
-    world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]
-) -> Iterator[dict[str, Any]]:
-    """Yield the PodGroups to generate or update when a Pod with a `workloadRef`, or a Workload, is stored."""
-    if kind is POD and (named := _workload_ref_names(manifest)) is not None:
-        namespace, (owner, name, template) = manifest["metadata"]["namespace"], named
-        workload = world.get(WORKLOAD.name, f"{namespace}/{owner}")
-        is_missing = world.get(POD_GROUP.name, f"{namespace}/{name}") is None
-        if workload is not None and is_missing and (group := group_from_template(workload, name, template)):
-            yield group
-    elif kind is WORKLOAD and _is_v1alpha1(manifest):
-        pods = filter(None, map(_workload_ref_names, _objects_in_namespace_of(world, POD, manifest)))
-        gangs = {name: template for owner, name, template in pods if owner == manifest["metadata"]["name"]}
-        for name, template in sorted((gangs | _templates_by_generated_group(world, manifest)).items()):
-            if (group := group_from_template(manifest, name, template)) is not None:
-                yield group
-    elif kind is WORKLOAD:
-        yield from _resized_groups_of_joined_jobs(world, manifest)
-
-
-def _resized_groups_of_joined_jobs(
-    world: OtherObjects, workload: Mapping[str, Any]
-) -> Iterator[dict[str, Any]]:
-    """Give the gang of each Job that has joined a changed Workload the minimum of its template.
-
-    Source: the Job controller, ensureDelegatedPodGroup.
-    """
-    metadata = workload["metadata"]
-    if world.get(WORKLOAD.name, WORKLOAD.key_of(metadata["namespace"], metadata["name"])) is None:
-        return
-    from ganger.domain.workloads.jobs.owners import controller_reference  # it loads the readers of all jobs
-
-    policies = {
-        each["name"]: each["schedulingPolicy"] for each in workload["spec"].get("podGroupTemplates", ())
-    }
-    for group in _objects_in_namespace_of(world, POD_GROUP, workload):
-        made_from, owner = group["spec"].get("workloadRef", {}), controller_reference(group["metadata"]) or {}
-        is_of_job = owner.get("apiVersion") == "batch/v1" and owner != controller_reference(metadata)
-        if is_of_job and made_from.get("workloadName") == metadata["name"]:
-            policy = policies.get(made_from["templateName"], {})
-            if "gang" in policy and "gang" in group["spec"]["schedulingPolicy"]:
-                yield {**group, "spec": {**group["spec"], "schedulingPolicy": policy}}
-
-
-def _templates_by_generated_group(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
-    """Map the name of each PodGroup generated from a Workload to the name of its template."""
-    groups = (
-        filter(_is_v1alpha1, _objects_in_namespace_of(world, POD_GROUP, workload))
-        if _is_v1alpha1(workload)
-        else ()
-    )
-    return {
-        group["metadata"]["name"]: reference["templateName"]
-        for group in groups
-        if (reference := group["spec"].get("workloadRef", {})).get("workloadName")
-        == workload["metadata"]["name"]
-    }
-
-
-def _workload_ref_names(pod: Mapping[str, Any]) -> tuple[str, str, str] | None:
-    """The names of the Workload, the PodGroup and the template of a Pod with a `workloadRef`."""
-    match pod["spec"]:
-        case {
-            "workloadRef": {"name": owner, "podGroup": template},
-            "schedulingGroup": {"podGroupName": name},
-        }:
-            return owner, name, template
-        case _:
-            return None
-
-
-def _is_v1alpha1(manifest: Mapping[str, Any]) -> bool:
-    return alpha_version_of(manifest["metadata"].get("annotations")) == V1ALPHA1
-
-
-def _objects_in_namespace_of(
-    world: OtherObjects, kind: Kind, workload: Mapping[str, Any]
-) -> Iterator[Mapping[str, Any]]:
-    prefix = f"{workload['metadata']['namespace']}/"
-    return filter(
-        None, (world.get(kind.name, key) for key in world.keys_of(kind.name) if key.startswith(prefix))
-    )
