@@ -176,7 +176,7 @@ def may_have_other_victims(state: State, job: "JobView") -> bool:
         return False
     pod_specs = ((role.template or {}).get("spec") or {} for role in job.missing)
     names_group = any(spec.get("schedulingGroup") for spec in pod_specs)
-    return names_group or any(part.facts and part.facts.groups for part in job.parts)
+    return names_group or job.asks_for_groups
 
 
 def _may_rank_nodes_by_victims(state: State) -> bool:

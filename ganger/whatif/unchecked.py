@@ -84,14 +84,16 @@ def unchecked_job_clauses(
             spec.at("nodeSelector").text(_OS_LABEL),
         ):
             yield f"its Pods need the OS {system}, which a scheduler ignores, and do not select {_OS_LABEL}"
-    if top.facts is not None and top.problem:
+    if (facts := top.facts) is None:
+        return
+    if top.problem:
         yield top.problem
-    if top.facts is not None and top.facts.joins and all(each.foreign for each in case.job.groups):
-        yield f"it joins Workload {top.facts.joins.workload}, which was not read"
-    if top.facts is not None and top.facts.manager:
-        yield f"{top.facts.manager} manages it, so its usual controller creates no Pods"
-    yield from (*top.facts.unchecked, *top.facts.excess_minimum_clauses) if top.facts else ()
-    if written and top.reader and top.facts:
+    if facts.joins and all(each.foreign for each in case.job.groups):
+        yield f"it joins Workload {facts.joins.workload}, which was not read"
+    if facts.manager:
+        yield f"{facts.manager} manages it, so its usual controller creates no Pods"
+    yield from (*facts.unchecked, *facts.excess_minimum_clauses)
+    if written and top.reader:
         yield from top.reader.possible_mistakes(written)
 
 

@@ -20,7 +20,7 @@ Seen = TypeVar("Seen")
 
 
 class PreparedAdmission(Generic[Result]):
-    """Runs `admit` on `view` at once. A later call with a newer view gives what `admit` would give for it."""
+    """Runs `admit` on `view` at once. A later call gives that result, or runs it again on a newer view."""
 
     def __init__(self, admit: Callable[[RequestView], Result], view: RequestView, lock: FairLock) -> None:
         self._admit = admit

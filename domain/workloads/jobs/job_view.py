@@ -76,6 +76,11 @@ class JobView(NamedTuple):
         return min(self.wanted, facts.rolling.replicas)
 
     @property
+    def asks_for_groups(self) -> bool:
+        """Whether one of its objects asks a controller to make PodGroups of Kubernetes."""
+        return any(part.facts and part.facts.groups for part in self.parts)
+
+    @property
     def pending(self) -> list[Pod]:
         return [pod for pod in self.pods if pod.node is None and not pod.terminal]
 

@@ -129,7 +129,7 @@ class _RemedyTranslator:
         change = replace(change, commands=kubectl_commands_for(self._case, change.edits))
         job = self._case.job
         if change.kind is Fix.CREATE and change.after and job.wanted and job.parts and not job.missing:
-            if any(part.facts and part.facts.groups for part in job.parts):
+            if job.asks_for_groups:
                 return None  # no other job can join a group that a controller has made for this job
             words = (*change.phrase, ", if another job belongs to the gang")
             return replace(change, kind=Fix.CREATE_BESIDE_JOB, phrase=words)
