@@ -228,3 +228,8 @@ def test_a_dry_run_shows_a_field_that_the_api_server_drops():
     assert "drops spec.resourceClaims" in describe_dropped_field(group(resourceClaims=claims), group())
     assert describe_dropped_field(group(resourceClaims=[]), group()) == ""
     assert describe_dropped_field(GANG_JOB, GANG_JOB) == ""
+
+
+def test_the_gang_of_a_deployment_is_refused_by_an_api_server_of_1_37(ask):
+    job = manifest("Deployment", {"spec.scheduling": GANG})
+    assert "spec.scheduling: Forbidden: needs Kubernetes 1.38" in ask([job], server=37)

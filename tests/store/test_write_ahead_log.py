@@ -1,10 +1,12 @@
 """Every writable SQLite store is in WAL mode, and no checkpoint runs while another process can write."""
 
+import os
 import sqlite3
 from contextlib import closing
 from pathlib import Path
 
 import pytest
+from alembic.config import main as alembic
 from sqlalchemy import event
 
 from ganger.store.databases import sqlite
@@ -42,6 +44,20 @@ def test_a_copy_that_cannot_be_switched_opens_with_a_warning(copied, caplog):
         reader.execute("SELECT * FROM events").fetchall()
         open_store(f"sqlite:///{copied}?timeout=0", create=False).close()
     assert "was not switched to WAL mode" in caplog.text
+
+
+def test_a_store_from_alembic_is_switched_when_it_is_opened(tmp_path):
+    configuration = Path(__file__).resolve().parents[2] / "alembic.ini"
+    alembic(["-c", str(configuration), "-x", f"url={tmp_path}/g.db", "upgrade", "head"])
+    open_store(tmp_path / "g.db", create=False).close()
+    assert journal_mode(tmp_path / "g.db") == "wal"
+
+
+@pytest.mark.skipif(os.uname().sysname != "Linux", reason="other systems refuse such a name")
+def test_a_store_opens_under_a_path_that_is_not_utf8(tmp_path):
+    path = tmp_path / os.fsdecode(b"caf\xe9.db")
+    open_store(path, create=True).close()
+    assert journal_mode(path) == "wal"
 
 
 def write_pages(store, transactions):

@@ -229,7 +229,7 @@ def test_run_is_made_again_after_a_concurrent_write(
     at.assert_sound()
     worker.settle(at.clock)
     assert [decision.attempt.entity for decision in made[4:]] == [f"PodGroup/default/{x}" for x in "abcd"]
-    assert "m" in {each.node for each in at.cluster.state.pods.values()}
+    assert {each.node for each in at.cluster.state.pods.values()} == {"m"}
     at.assert_sound()
 
 
@@ -240,7 +240,8 @@ def test_whole_run_is_discarded_if_its_first_decision_is_outdated(
     in_the_run(monkeypatch, 3, lambda: at.open().apply([node("n", cpu="4")]))
     worker = Worker(at.cluster)
     assert worker.step()
-    assert at.types()[13] == "NodeUpdated"
+    bound, refused = ["GroupAttempted", "PodBound", "PodBound"], ["GroupAttempted"]
+    assert at.types()[13:] == ["NodeUpdated", *bound * 2, *refused * 2]
     worker.settle(at.clock)
     assert sum(each.node is not None for each in at.cluster.state.pods.values()) == 4
     at.assert_sound()
