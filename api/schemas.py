@@ -30,6 +30,7 @@ from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import PAYLOADS
+from ganger.history.history import EntryPage
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.history.timeline import Timeline
 from ganger.questions.named_objects import ResolvedName
@@ -300,6 +301,7 @@ _ANSWERS: Final = (
     Brief,
     Configuration,
     Entry,
+    EntryPage,
     Envelope,
     Explanation,
     Head,

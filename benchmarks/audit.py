@@ -18,14 +18,15 @@ from benchmarks.harness import Row
 from benchmarks.sample_logs import BORN, sample_log
 from benchmarks.workbench import gang
 from ganger.domain.describing.queue_listing import list_queue
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.envelope import Draft
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
-from ganger.history.history import object_history
 from ganger.history.timeline import DAY, build_timeline
 from ganger.history.times.moments import Moment
+from ganger.questions.history_question import HistoryQuestion, read_entry_page
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
@@ -111,7 +112,7 @@ def _day_until(cluster: Cluster, hours: int) -> Question:
 
 
 def _page(cluster: Cluster, kind: Kind, key: str) -> object:
-    return list(object_history(cluster, kind, key, limit=PAGE))
+    return read_entry_page(cluster, Ref.parse(f"{kind.name}/{key}"), HistoryQuestion(limit=PAGE))
 
 
 def _row(what: str, questions: Sequence[Question]) -> Row:

@@ -25,6 +25,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
+from ganger.history.times.present import present_time
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (
     SystemClass,
@@ -211,7 +212,7 @@ class Lister:
         """
         cluster, kind = self._cluster, self._selection.kind
         if now is None:
-            now = cluster.clock.now() if state is None else state.at
+            now = present_time(cluster) if state is None else state.at
         with cluster.lock if state is None else nullcontext():
             if state is None:
                 cluster.refresh()

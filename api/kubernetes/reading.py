@@ -27,6 +27,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind, not_found_error
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
 from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
 
@@ -99,7 +100,7 @@ def get_object(
     else:
         with cluster.lock:
             cluster.refresh()
-            shown = cluster.get_object(kind, key)
+            shown = cluster.get_object(kind, key, now=present_time(cluster))
     if shown is None:
         raise not_found_error(kind, name)
     return resource.with_type_meta(shown)

@@ -13,6 +13,7 @@ from ganger.api.kubernetes.reading import StateAndTime
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.replies import json_reply
 from ganger.domain.kube.kinds import Kind
+from ganger.history.times.present import present_time
 from ganger.tables.printer_columns import Header, build_table
 from ganger.tables.status_words import Shown, key_of
 from ganger.tables.table_facts import TableFacts, collect_computed_column_values, table_needs_cluster_state
@@ -88,7 +89,7 @@ class TableFormat:
 def _state_values_for_columns(
     cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: StateAndTime
 ) -> TableFacts:
-    now = cluster.clock.now() if view.now is None else view.now
+    now = present_time(cluster) if view.now is None else view.now
     if not table_needs_cluster_state(kind):
         return TableFacts(now)
     keys = list(map(key_of, objects))

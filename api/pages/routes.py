@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from functools import partial
-from itertools import groupby, islice
+from itertools import groupby
 from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Query, Request
@@ -55,13 +55,13 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import nearest_name
 from ganger.history.excerpt import Excerpt, ExcerptBound
-from ganger.history.history import HistoryEntry, to_history_entries
+from ganger.history.history import HistoryEntry
 from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase, pod_set_progress_of
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import gang_timeline_of
-from ganger.history.updates import earlier_events_in
+from ganger.questions.history_question import HistoryQuestion, read_entry_page
 from ganger.questions.named_objects import Purpose
 from ganger.store.catalog import stream_names
 from ganger.why.answer.explanation import LEVELS, Explanation
@@ -351,17 +351,11 @@ def _render_history_page(
 
 def _history_values(cluster: Cluster, kind: Kind, key: str, *, after: int, until: int) -> dict[str, Any]:
     """Return the values of `history.html`. Raises NotFound if the log never had the object."""
-    events = Excerpt(cluster, Ref.parse(f"{kind.name}/{key}")).events(after=after, before=until + 1)
-    earlier = partial(earlier_events_in, cluster.log)
-    entries = to_history_entries(events, f"{kind.name}/{key}", cluster.event, earlier=earlier)
-    rows = list(islice(entries, ROWS_PER_PAGE + 1))
-    if not rows and after == 0:
-        raise with_date_of_cut(cluster.log, not_found_error(kind, key.rpartition("/")[2]))
-    return {
-        "after": after,
-        "history": _group_by_type_and_time(rows[:ROWS_PER_PAGE]),
-        "more": rows[ROWS_PER_PAGE - 1].position if len(rows) > ROWS_PER_PAGE else None,
-    }
+    ref = Ref.parse(f"{kind.name}/{key}")
+    page = read_entry_page(cluster, ref, HistoryQuestion(until=str(until), after=after, limit=ROWS_PER_PAGE))
+    if not page.items and after == 0:  # it was created later
+        raise with_date_of_cut(cluster.log, not_found_error(kind, ref.name))
+    return {"after": after, "history": _group_by_type_and_time(page.items), "more": page.next}
 
 
 def _group_by_type_and_time(history: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:

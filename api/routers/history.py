@@ -1,8 +1,7 @@
 """The history of an object."""
 
-from collections import deque
 from collections.abc import Sequence
-from itertools import islice
+from functools import partial
 from typing import Annotated, Any, Literal
 
 from fastapi import APIRouter, Header, Query, Request
@@ -14,7 +13,7 @@ from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concur
 from ganger.api.replies import encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.subjects import find_job_for_path, parse_history_kind, with_location_of_job
-from ganger.api.tenants.answers import make_visibility_predicate
+from ganger.api.tenants.answers import make_visibility_predicate, visible_event
 from ganger.api.url_parameters import (
     TYPES_HELP,
     check_event_types,
@@ -26,13 +25,20 @@ from ganger.api.url_parameters import (
 from ganger.audit.story.items import StoryPage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
-from ganger.history.excerpt import Excerpt, ExcerptBound
-from ganger.history.gaps import damage_notes
+from ganger.history.history import EntryPage
 from ganger.history.job_subjects import find_owning_job
 from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import MOMENT_FORMS
+from ganger.questions.history_question import (
+    LARGEST_PAGE,
+    EventPage,
+    HistoryQuestion,
+    read_entry_page,
+    read_event_page,
+    read_story_page,
+)
 from ganger.questions.named_objects import Purpose
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
@@ -40,7 +46,7 @@ from ganger.worker.cluster import Cluster
 
 
 class StoryRoute(LimitedRoute):
-    """A route with a concurrency limit only for `view=story`, which needs past States."""
+    """A route with a concurrency limit only for its views in words, which can need past States."""
 
     def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
         return concurrency_limits_of(request).questions if "view" in request.query_params else None
@@ -54,16 +60,35 @@ class HistoryQuery(BaseModel):
 
     after: int = Field(0, ge=0, description="only events after this position")
     before: int | None = Field(None, ge=1, description="only events before this position")
-    limit: int = Field(100, ge=1, le=10_000, description="at most so many")
+    limit: int = Field(100, ge=1, le=LARGEST_PAGE, description="at most so many")
     since: str | None = Field(None, description=f"from this time on: {MOMENT_FORMS}")
     until: str | None = Field(None, description=f"up to and including this time: {MOMENT_FORMS}")
     at: str | None = Field(None, description="the same as `until`")
     type: list[str] = Field([], description=TYPES_HELP)
     uid: str | None = Field(None, description="if the name was used again, only the object with this uid")
     order: Literal["oldest", "newest"] = Field("oldest", description="which come first")
-    view: Literal["story"] | None = Field(
-        None, description="`story`: few items, with findings for rejections"
+    view: Literal["story", "entries"] | None = Field(
+        None,
+        description="`story`: few items, with findings for rejections; `entries`: a sentence for each event; "
+        "if left out: the stored events",
     )
+
+    def to_question(self, cluster: Cluster) -> HistoryQuestion:
+        """Return the question that the parameters ask. Raises BadRequest or Expired."""
+        check_not_future(cluster, self.after, "after")
+        check_event_types(self.type)
+        field, until = pick_aliased_parameter("until", self.until, "at", self.at)
+        parse_time(cluster, field, until)  # so that an error has the name that the client has used
+        return HistoryQuestion(
+            since=self.since,
+            until=until,
+            uid=self.uid,
+            types=tuple(self.type),
+            after=self.after,
+            before=self.before,
+            limit=self.limit,
+            newest_first=self.order == "newest",
+        )
 
 
 History = Annotated[HistoryQuery, Query()]
@@ -74,7 +99,7 @@ IfNoneMatch = Annotated[
 
 _HISTORY: dict[str, Any] = {
     "summary": "History of an object",
-    "responses": openapi_responses(LogPage | StoryPage, 400, 404, 410, 429)
+    "responses": openapi_responses(LogPage | StoryPage | EntryPage, 400, 404, 410, 429)
     | {304: {"description": "Not changed since the ETag of the client"}},
 }
 
@@ -126,51 +151,31 @@ def find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
 def _history_response(
     request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, if_none_match: str | None
 ) -> Response:
-    excerpt = _history_selection_from_query(cluster, ref, query)
-    if query.view == "story":
-        from ganger.audit.story.story import build_story_page  # it loads all that explains a refusal
+    question = query.to_question(cluster)
+    match query.view:
+        case "story":
+            sees = make_visibility_predicate(request.scope)
+            return json_reply(read_story_page(cluster, ref, question, sees=sees))
+        case "entries":
+            is_shown = partial(_is_event_shown, request)
+            return json_reply(read_entry_page(cluster, ref, question, is_shown=is_shown))
+        case None:
+            return _stored_events_response(read_event_page(cluster, ref, question), if_none_match)
 
-        story = build_story_page(
-            excerpt,
-            after=query.after,
-            before=query.before,
-            limit=query.limit,
-            types=query.type,
-            newest_first=query.order == "newest",
-            sees=make_visibility_predicate(request.scope),
-        )
-        return json_reply(story)
-    events = _page_events_plus_one(excerpt, query)
-    page, more = events[: query.limit], len(events) > query.limit
-    following = page[-1].position if more else None
-    if notes := damage_notes():  # no ETag, so that no client keeps the page after a repair
-        return raw_json_reply(encode_log_page(page, next=following, notes=notes))
-    tag = _page_etag(page, more=more)
+
+def _is_event_shown(request: Request, stored: StoredEvent) -> bool:
+    return visible_event(request, stored) is not None
+
+
+def _stored_events_response(page: EventPage, if_none_match: str | None) -> Response:
+    if page.notes:  # no ETag, so that no client keeps the page after a repair
+        return raw_json_reply(encode_log_page(page.items, next=page.next, notes=page.notes))
+    tag = _page_etag(page.items, more=page.next is not None)
     if _etag_matches(if_none_match, tag):
         return Response(status_code=304, headers={"ETag": tag})
-    reply = raw_json_reply(encode_log_page(page, next=following))
+    reply = raw_json_reply(encode_log_page(page.items, next=page.next))
     reply.headers["ETag"] = tag
     return reply
-
-
-def _history_selection_from_query(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
-    """Select the object's events for the query's period. Raises BadRequest, Expired or NotFound."""
-    check_not_future(cluster, query.after, "after")
-    check_event_types(query.type)
-    field, end = pick_aliased_parameter("until", query.until, "at", query.at)
-    since = ExcerptBound.from_text(query.since, parse_time(cluster, "since", query.since))
-    return Excerpt(
-        cluster, ref, since, ExcerptBound.from_text(end, parse_time(cluster, field, end)), query.uid
-    ).require_existing()
-
-
-def _page_events_plus_one(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
-    """Return one page of events plus one extra, which shows whether a next page exists."""
-    count, is_newest = query.limit + 1, query.order == "newest"
-    needed = None if is_newest or query.type else count
-    events = excerpt.events(after=query.after, before=query.before, limit=needed)
-    asked = (each for each in events if not query.type or each.type in query.type)
-    return list(reversed(deque(asked, count)) if is_newest else islice(asked, count))
 
 
 def _etag_matches(if_none_match: str | None, tag: str) -> bool:

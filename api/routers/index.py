@@ -3,6 +3,7 @@
 from fastapi import APIRouter, Request
 from fastapi.responses import Response
 from fastapi.routing import APIRoute, iter_route_contexts
+from starlette.concurrency import run_in_threadpool
 
 from ganger.api.clusters import get_existing_cluster
 from ganger.api.nearest_route import API_ROOT
@@ -11,6 +12,7 @@ from ganger.api.schemas import Route, RouteIndex, openapi_responses
 from ganger.api.url_parameters import query_parameter_names
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.history.times.present import clock_time
 
 router = APIRouter(prefix=API_ROOT, tags=["ganger"])
 
@@ -38,4 +40,4 @@ async def _read_clock(request: Request) -> str | None:
         served = await get_existing_cluster(request)
     except NotFound:  # a new server lists its routes, too
         return None
-    return rfc3339_micro(served.cluster.clock.now())
+    return rfc3339_micro(await run_in_threadpool(clock_time, served.cluster))

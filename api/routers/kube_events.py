@@ -39,6 +39,7 @@ from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import not_found_error
 from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io_v1, events_about_pod, recent_events
 from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
 from ganger.worker.cluster import Cluster
 
 _ERROR_CODES = (400, 404, 405, 410, 422, 429)
@@ -103,7 +104,7 @@ def moment_from_query(cluster: Cluster, query: GetQuery) -> Moment:
         return Moment(resume.position, resume.now)
     exact = isinstance(query, ListQuery) and query.resource_version_match == "Exact"
     selected = requested_moment(cluster, query.at, query.resource_version, exact=exact)
-    return selected or Moment(cluster.log.head().position, cluster.clock.now())
+    return selected or Moment(cluster.log.head().position, present_time(cluster))
 
 
 def _get_event(

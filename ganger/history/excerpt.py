@@ -1,7 +1,7 @@
 """The part of a history that was asked for, of an object or of a whole job."""
 
 import heapq
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple, Self
@@ -30,13 +30,6 @@ class ExcerptBound(NamedTuple):
 
     at: int
     position: int | None = None
-
-    @classmethod
-    def from_text(cls, text: str | None, at: int | None) -> "ExcerptBound | None":
-        """Build a bound at the time `at`; a numeric `text` is its log position. None if either is None."""
-        if text is None or at is None:
-            return None
-        return cls(at, int(text) if text.isdecimal() else None)
 
 
 @dataclass(frozen=True)
@@ -154,10 +147,22 @@ class Excerpt:
         since, until = (None if edge is None else edge.at for edge in (self.since, self.until))
         return list(recording_gap_entries(self.cluster, self.subjects[0], since, until))
 
-    def history_entries(self) -> Iterator[HistoryEntry]:
-        """Yield a readable entry for each event and each recording gap, oldest first."""
-        own = to_history_entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
-        return heapq.merge(own, self.recording_gaps(), key=lambda entry: entry.position)
+    def history_entries(
+        self, is_shown: Callable[[StoredEvent], bool] = lambda _: True
+    ) -> Iterator[HistoryEntry]:
+        """Yield a readable entry for each event that `is_shown` and each recording gap, oldest first."""
+        events = filter(is_shown, self.events())
+        own = to_history_entries(events, self.ref.subject, self.cluster.event, self.cluster)
+        gaps = (each for each in self.recording_gaps() if self._is_within_named_positions(each.position))
+        return heapq.merge(own, gaps, key=lambda entry: entry.position)
+
+    def _is_within_named_positions(self, position: int) -> bool:
+        """A gap belongs to each period that it overlaps. But a bound that is a position is exact."""
+        first = None if self.since is None else self.since.position
+        last = None if self.until is None else self.until.position
+        if first is not None and position < first:
+            return False
+        return last is None or position <= last
 
     @cached_property
     def end_time(self) -> int:

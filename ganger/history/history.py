@@ -78,32 +78,15 @@ class HistoryEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return f"{self.summary} (by {self.writer})" if self.writer else self.summary
 
 
-def object_history(
-    cluster: Cluster,
-    kind: Kind,
-    key: str,
-    *,
-    after: int = 0,
-    limit: int | None = None,
-    since: int | None = None,
-    until: int | None = None,
-) -> Iterator[HistoryEntry]:
-    """Yield up to `limit` history entries of an object, starting after the log position `after`.
+class EntryPage(msgspec.Struct, frozen=True, kw_only=True):
+    """A page of a history in words, as `ganger history` prints it."""
 
-    `since` and `until` are inclusive times in microseconds. An object that never existed has no entries. A
-    Pod's history includes its group's scheduling attempts while it was pending. Recording gaps are included
-    if the object existed during them, or appeared right after.
-    """
-    subject = f"{kind.name}/{key}"
-    cluster.refresh_if_empty()
-    gaps = () if cluster.state.observed is None else recording_gap_entries(cluster, subject, since, until)
-    later_gaps = [entry for entry in gaps if entry.position > after]
-    if since is not None:
-        after = max(after, cluster.log.position_at(since - 1))
-    last = None if until is None else cluster.log.position_at(until)
-    events = stored_events_of(cluster.log, kind, key, after=after, until=last, limit=limit)
-    own = to_history_entries(events, subject, cluster.event, cluster)
-    yield from islice(heapq.merge(own, later_gaps, key=lambda entry: entry.position), limit)
+    items: tuple[HistoryEntry, ...]
+    """The entries, the oldest first unless the request asks for another order."""
+    next: int | None
+    """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
+    notes: tuple[str, ...] = ()
+    """Why the answer may lack entries, such as damage in the log."""
 
 
 def recording_gap_entries(

@@ -49,8 +49,8 @@ def parse_period(cluster: Cluster, wanted: EventSelection) -> SelectedPeriod:
         return SelectedPeriod(0, head.position, start.at, max(head.at, present_time(cluster)))
     since = wanted.since or "0"
     until = wanted.until or str(head.position)
-    since_us = _parse_time(cluster, "since", since)
-    until_us = _parse_time(cluster, "until", until)
+    since_us = parse_time_field(cluster, "since", since)
+    until_us = parse_time_field(cluster, "until", until)
     are_positions = since.isdecimal() and until.isdecimal()
     is_reversed = int(since) > int(until) if are_positions else since_us > until_us
     if wanted.since and wanted.until and is_reversed:
@@ -68,7 +68,8 @@ def parse_period(cluster: Cluster, wanted: EventSelection) -> SelectedPeriod:
     )
 
 
-def _parse_time(cluster: Cluster, field: str, text: str) -> int:
+def parse_time_field(cluster: Cluster, field: str, text: str) -> int:
+    """Return the time of a position, a time or an age, in microseconds. Raises BadRequest or Expired."""
     try:
         return parse_time_us(cluster, text)
     except ValueError as error:

@@ -84,17 +84,25 @@ class ClusterQuestions(ABC):
         types: str | Iterable[str] = (),
     ) -> LogPage:
         """The events of a job or an object, oldest first. `types`, such as `GroupAttempted`, select some."""
+        from ganger.questions.history_question import HistoryQuestion
+
         for each in (types := as_name_tuple(types)):
             _validate_choice("types", each, sorted(PAYLOADS))
         with self._locked_backend_and_query(name, namespace) as (questions, target):
-            return questions.events(target, _parse_period(since, until), types)
+            period = _parse_period(since, until)
+            return questions.events(
+                target, HistoryQuestion(since=period.since, until=period.until, types=types)
+            )
 
     def story(
         self, name: str, *, namespace: str | None = None, since: When | None = None, until: When | None = None
     ) -> StoryPage:
         """Return a job's condensed history: one item for each wait, with its length and cause."""
+        from ganger.questions.history_question import HistoryQuestion
+
         with self._locked_backend_and_query(name, namespace) as (questions, target):
-            return questions.story(target, _parse_period(since, until), newest_first=False, limit=None)
+            period = _parse_period(since, until)
+            return questions.story(target, HistoryQuestion(since=period.since, until=period.until))
 
     @overload
     def rejections(

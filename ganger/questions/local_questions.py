@@ -1,6 +1,5 @@
 """Questions to a cluster that is open in this process. Each imports only what it needs."""
 
-from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -20,10 +19,11 @@ if TYPE_CHECKING:
     from ganger.audit.story.items import StoryPage
     from ganger.changes.items import Changes
     from ganger.domain.describing.queue_listing import QueueListing
-    from ganger.history.excerpt import Excerpt
-    from ganger.history.history import HistoryEntry
+    from ganger.domain.findings.phrase import Ref
+    from ganger.history.history import EntryPage
     from ganger.history.log_pages import LogPage
     from ganger.history.times.moments import Moment
+    from ganger.questions.history_question import HistoryQuestion
     from ganger.questions.requested_changes import WhatIfOptions
     from ganger.quota.listing import QuotaListing
     from ganger.report.totals import GroupBy, Report
@@ -53,13 +53,12 @@ class LocalQuestions:
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> "tuple[Explanation, bool]":
         """Return why an object or job has not started, and whether the name resolved to a job."""
-        from ganger.history.gaps import add_gaps_to_not_found
         from ganger.why.question import search_budget, why, why_job
 
         cluster = self.cluster
-        position, now = parse_moment_option(cluster, at) or (None, None)
-        with add_gaps_to_not_found(cluster, now or present_time(cluster)):
-            asked = resolve_name(cluster, target, Purpose.WHY, position)
+        moment = parse_moment_option(cluster, at)
+        asked = resolve_name(cluster, target, Purpose.WHY, moment)
+        position, now = moment or (None, None)
         budget = search_budget(deadline)
         if asked.job is not None:
             return why_job(cluster, asked.ref, position=position, now=now, level=level, budget=budget), True
@@ -81,13 +80,13 @@ class LocalQuestions:
 
         cluster = self.cluster
         moment = parse_moment_option(cluster, at) or Moment(cluster.position, present_time(cluster))
-        asked = resolve_name(cluster, target, Purpose.WHY, moment.position)
+        asked = resolve_name(cluster, target, Purpose.WHY, moment)
         past = find_past_rejection(cluster, asked.ref) if at is None else None
         if past is None:
             return self._reproduce_at(moment, asked, redact=redact, deadline=deadline)
         if asked.ref.kind == POD_GROUP.name:  # its job may have been refused before the gang had Pods
             gang = NameQuery((asked.subject,), asked.ref.namespace, only=True)
-            asked = resolve_name(cluster, gang, Purpose.WHY, past.moment.position)
+            asked = resolve_name(cluster, gang, Purpose.WHY, past.moment)
         try:
             reproduction = self._reproduce_at(past.moment, asked, redact=redact, deadline=deadline)
         except (NothingToReproduce, NotReproducible) as error:
@@ -195,34 +194,33 @@ class LocalQuestions:
                 on_progress=lambda what, done, total: bar(done, total, title=what),
             )
 
-    def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[HistoryEntry]":
-        """Return the history entries of `target`, oldest first. They are read, and can fail, on demand."""
-        return self._history_excerpt_for(target, period).history_entries()
+    @skipping_damage()
+    def history(self, target: NameQuery, question: "HistoryQuestion") -> "EntryPage":
+        from ganger.questions.history_question import read_entry_page
+
+        return read_entry_page(self.cluster, *self._resolve_history(target, question))
 
     @skipping_damage()
-    def events(self, target: NameQuery, period: PeriodQuery, types: Sequence[str] = ()) -> "LogPage":
-        """Return the raw log events of `target`; with `types`, only events of those types."""
+    def events(self, target: NameQuery, question: "HistoryQuestion") -> "LogPage":
         from ganger.history.log_pages import log_page_of
+        from ganger.questions.history_question import read_event_page
 
-        found = self._history_excerpt_for(target, period).events()
-        return log_page_of(each for each in found if not types or each.type in types)
+        return log_page_of(read_event_page(self.cluster, *self._resolve_history(target, question)).items)
 
     @skipping_damage()
-    def story(
-        self,
-        target: NameQuery,
-        period: PeriodQuery,
-        *,
-        types: Sequence[str] = (),
-        newest_first: bool,
-        limit: int | None,
-        before: int | None = None,
-    ) -> "StoryPage":
-        """Return one page of an object's condensed history; `before` is a log position for paging."""
-        from ganger.audit.story.story import build_story_page
+    def story(self, target: NameQuery, question: "HistoryQuestion") -> "StoryPage":
+        from ganger.questions.history_question import read_story_page
 
-        excerpt = self._history_excerpt_for(target, period)
-        return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
+        return read_story_page(self.cluster, *self._resolve_history(target, question))
+
+    def _resolve_history(
+        self, target: NameQuery, question: "HistoryQuestion"
+    ) -> "tuple[Ref, HistoryQuestion]":
+        """Resolve the name, and the times that are in this machine's zone, as a client does for a server."""
+        since = resolve_local_time(self.cluster, question.since, "--since")
+        until = resolve_local_time(self.cluster, question.until, "--until/--at")
+        end = parse_moment_option(self.cluster, until, "--until/--at")
+        return resolve_history_target(self.cluster, target, end), replace(question, since=since, until=until)
 
     @skipping_damage()
     def rejections(
@@ -258,7 +256,7 @@ class LocalQuestions:
 
         moment = parse_moment_option(self.cluster, asked.at)
         changes = asked.changes.with_resolved_deletions(
-            lambda target: resolve_name(self.cluster, target, Purpose.WHY, moment and moment.position)
+            lambda target: resolve_name(self.cluster, target, Purpose.WHY, moment)
         )
         result = whatif(
             self.cluster,
@@ -275,16 +273,3 @@ class LocalQuestions:
             skipped=changes.skipped,
         )
         return with_doubts_from_skipped(result, changes.skipped)
-
-    def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
-        from ganger.history.excerpt import Excerpt, ExcerptBound
-
-        cluster = self.cluster
-        since = parse_moment_option(cluster, period.since, "--since", may_precede=True)
-        until = parse_moment_option(cluster, period.until, "--until/--at")
-        ref = resolve_history_target(cluster, target, until and until.position)
-        first = ExcerptBound.from_text(period.since, since and since.now)
-        excerpt = Excerpt(
-            cluster, ref, first, ExcerptBound.from_text(period.until, until and until.now), period.uid
-        )
-        return excerpt.require_existing()

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from ganger.domain.state.state import State
     from ganger.history.lookup.find import FoundObject
     from ganger.history.lookup.gang_declarations import GangDeclaration
+    from ganger.history.times.moments import Moment
     from ganger.worker.cluster import Cluster
 
 
@@ -70,22 +71,25 @@ class ResolvedName(msgspec.Struct, frozen=True):
 
 
 def resolve_name(
-    cluster: "Cluster", target: NameQuery, purpose: Purpose, position: int | None = None
+    cluster: "Cluster", target: NameQuery, purpose: Purpose, at: "Moment | None" = None
 ) -> ResolvedName:
-    """Return what the user has named, as of `position`, and print its notes. Raises NotFound, WrongUse."""
+    """Return what the user has named, now or as of `at`, and print its notes. Raises NotFound, WrongUse."""
+    from ganger.history.gaps import add_gaps_to_not_found
+    from ganger.history.times.present import present_time
 
     def load_state() -> "State":
-        return cluster.state if position is None else cluster.state_at(position)
+        return cluster.state if at is None else cluster.state_at(at.position)
 
-    resolved = NameResolver(cluster, purpose, load_state).resolve(target)
+    with add_gaps_to_not_found(cluster, present_time(cluster) if at is None else at.now):
+        resolved = NameResolver(cluster, purpose, load_state).resolve(target)
     for note in resolved.notes:
         print_note(note)
     return resolved
 
 
-def resolve_history_target(cluster: "Cluster", target: NameQuery, position: int | None = None) -> Ref:
+def resolve_history_target(cluster: "Cluster", target: NameQuery, at: "Moment | None" = None) -> Ref:
     """Return the job or the object whose history the user has named. Raises NotFound, WrongUse."""
-    return resolve_name(cluster, target, Purpose.HISTORY, position).ref
+    return resolve_name(cluster, target, Purpose.HISTORY, at).ref
 
 
 class NameResolver:

@@ -38,7 +38,7 @@ def start_replay(
     end = last and last.position
     family = None
     if target is not None:
-        family = Family(Excerpt(cluster, resolve_history_target(cluster, target, end)).require_existing())
+        family = Family(Excerpt(cluster, resolve_history_target(cluster, target, last)).require_existing())
     if cluster.state.is_observe_only:
         print_note(MODEL_NOTE)
     replay = Replay(StoredLog(cluster.log), snapshots=snapshots, against_current=against_current, until=end)

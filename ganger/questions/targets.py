@@ -36,11 +36,10 @@ class NameQuery(NamedTuple):
 
 
 class PeriodQuery(NamedTuple):
-    """A time range as typed; None is unbounded. `uid` picks one of several objects that had the same name."""
+    """A time range as typed; None is unbounded."""
 
     since: str | None = None
     until: str | None = None
-    uid: str | None = None
 
 
 class NameParts(NamedTuple):

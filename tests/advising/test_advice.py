@@ -14,11 +14,11 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised, PodAndNode
 from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
-from ganger.history.history import object_history
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.why.question import why
 from support.objects.build import Manifest, group, node, pod
+from support.questions.histories import object_history
 from support.running.advising import NO_CPU, Advising, bound, refused
 
 BIG = pod("big", cpu="9")

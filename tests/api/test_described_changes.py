@@ -5,8 +5,9 @@ import json
 import pytest
 
 from ganger.cli.source.remote_questions import RemoteQuestions
+from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.local_questions import LocalQuestions
-from ganger.questions.targets import NameQuery, PeriodQuery
+from ganger.questions.targets import NameQuery
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
@@ -66,11 +67,11 @@ def recorded(api, recording):
 def test_history_has_the_changed_field_and_no_counters(recorded, name, expected):
     questions = LocalQuestions(recorded.served.cluster)
     target = NameQuery((name,), "default", only=False)
-    _, update = questions.history(target, PeriodQuery())
+    _, update = questions.history(target, HistoryQuestion()).items
     assert update.summary.endswith(expected)
-    (late,) = questions.history(target, PeriodQuery(since=str(update.position)))
+    (late,) = questions.history(target, HistoryQuestion(since=str(update.position))).items
     assert late.summary == update.summary
-    story = questions.story(target, PeriodQuery(), newest_first=False, limit=None)
+    story = questions.story(target, HistoryQuestion())
     assert [item.text for item in story.items[1:]] == [update.summary]
 
 
@@ -78,8 +79,8 @@ def test_a_server_gives_the_version_before_a_late_start(recorded):
     queue = NameQuery(("clusterqueue/main",), "default", only=False)
     with listening(recorded.app) as url:
         questions = RemoteQuestions(url, "default")
-        _, update = questions.history(queue, PeriodQuery())
-        (late,) = questions.history(queue, PeriodQuery(since=str(update.position)))
+        _, update = questions.history(queue, HistoryQuestion()).items
+        (late,) = questions.history(queue, HistoryQuestion(since=str(update.position))).items
     assert late.summary == update.summary == f"ClusterQueue main {HELD}"
 
 

@@ -136,7 +136,7 @@ def test_timeline_prints_the_same_from_server_and_store(
 def test_rejections_prints_the_same_from_server_and_store(
     position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: list[str]
 ) -> None:
-    monkeypatch.setattr("ganger.cli.source.client.HISTORY_PAGE_SIZE", 1)
+    monkeypatch.setattr("ganger.cli.source.client.REJECTIONS_PER_PAGE", 1)
     local = ganger("rejections", *words)
 
     assert "Insufficient" in local.out
@@ -147,7 +147,7 @@ def test_rejections_prints_the_same_from_server_and_store(
 def test_history_from_a_server_is_complete_across_pages(
     position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.cli.source.client.HISTORY_PAGE_SIZE", 2)
+    monkeypatch.setattr("ganger.cli.source.remote_history.LARGEST_PAGE", 2)
 
     assert ganger.out("history", "pg", "big", "--server", reader) == ganger.out("history", "pg", "big")
 

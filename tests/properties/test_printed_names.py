@@ -8,10 +8,11 @@ from hypothesis import strategies as st
 
 from ganger.domain.errors import GangerError
 from ganger.history.lookup.namespaces import logged_namespaces_with
+from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.local_questions import LocalQuestions
 from ganger.questions.observing import open_saved_or_running_cluster
 from ganger.questions.settings import ObservedCluster
-from ganger.questions.targets import NameQuery, PeriodQuery
+from ganger.questions.targets import NameQuery
 from support.commands.cli_world import Ganger
 from support.objects.build import group, node, pod
 from support.objects.job_objects import batch_job, owned
@@ -46,7 +47,7 @@ def ask(questions, name):
     target = NameQuery((name,), "default", only=False)
     answer, _ = questions.why(target, at=None, level=0, deadline=0)
     explained = answer.object.title if answer.job is None else " ".join(answer.headline.split()[:2])
-    return explained, [each.event.position for each in questions.events(target, PeriodQuery()).items]
+    return explained, [each.event.position for each in questions.events(target, HistoryQuestion()).items]
 
 
 def misread_names(questions, names):

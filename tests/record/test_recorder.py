@@ -25,7 +25,6 @@ from ganger.domain.state.snapshots.codec import copy_state, decode_state
 from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.history.gaps import gaps_between
-from ganger.history.history import object_history
 from ganger.record.arrivals import Scope
 from ganger.record.recorder import OtherNamespaces, Recorder
 from ganger.record.restarting_recorder import RestartingRecorder
@@ -46,6 +45,7 @@ from support.api_servers.recorder_resources import RESOURCES
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.objects.build import group, node, pod
 from support.objects.claim_users import disk_user, gpu_user
+from support.questions.histories import object_history
 from support.running.advising import refused
 from support.stores.restoring import backed_up
 from support.stores.waiting import wait_for
@@ -172,8 +172,9 @@ def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Record
     assert [each.summary for each in object_history(cluster, POD, "default/a", since=night, until=night)] == [
         said
     ]
-    assert next(object_history(cluster, POD, "default/b")).summary == said
-    assert list(object_history(cluster, POD, "default/never")) == []
+    assert object_history(cluster, POD, "default/b")[0].summary == said
+    with pytest.raises(NotFound):
+        object_history(cluster, POD, "default/never")
     assert recorder.progress.figures().kinds["pods"].expired == 1
 
 

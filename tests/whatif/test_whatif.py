@@ -11,7 +11,6 @@ from ganger.domain.errors import CorruptLog, Expired, Invalid, NotFound
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodBound
-from ganger.history.history import object_history
 from ganger.history.times.moments import Moment, resolve_moment
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
@@ -29,6 +28,7 @@ from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
 from support.objects.job_objects import batch_job
 from support.questions.asking import preempted_job
+from support.questions.histories import object_history
 from support.running.live_cluster import Live
 from support.running.observed import added, observed
 

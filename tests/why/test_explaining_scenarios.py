@@ -9,7 +9,6 @@ from ganger.cli.text.history import render_history
 from ganger.cli.text.why import render_why
 from ganger.domain.describing.figures import NodeOverview, VerdictKind
 from ganger.domain.kube.kinds import KINDS, Kind
-from ganger.history.history import object_history
 from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.why.answer.explanation import Explanation
@@ -17,6 +16,7 @@ from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.paths import SCENARIOS
+from support.questions.histories import object_history
 
 PARTS = ("gang", "lifecycle", "cpg", "tas", "cpg-tas", "preemption")
 FOLDERS = (SCENARIOS / "cases", *(SCENARIOS / "conformance" / part for part in PARTS))

@@ -31,6 +31,7 @@ from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.questions.errors import CannotDo
+from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.manifest_files import PastedText
 from ganger.questions.requested_changes import (
     RequestedChanges,
@@ -233,8 +234,10 @@ class Tools:
             self._source.open_for_tool_call() as call,
             suggesting_waiting_jobs(call.questions, target, until),
         ):
-            period, limit = PeriodQuery(since, until), max_kb * _ITEMS_PER_KB
-            page = call.questions.story(target, period, newest_first=True, limit=limit, before=before)
+            question = HistoryQuestion(
+                since=since, until=until, before=before, limit=max_kb * _ITEMS_PER_KB, newest_first=True
+            )
+            page = call.questions.story(target, question)
 
         def next_page(items: list[dict[str, Any]]) -> str:
             has_more = page.next is not None or len(items) < len(page.items)

@@ -1,7 +1,6 @@
 """`ganger describe`."""
 
 import sys
-from collections import deque
 from collections.abc import Sequence
 
 import click
@@ -11,6 +10,7 @@ from ganger.cli.console import wrap_for_stream
 from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.objects import ApiObject
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.state.labelled_manifests import gang_declared_by, gang_shown_by
 from ganger.questions.settings import Settings
@@ -37,7 +37,8 @@ def command(
     with open_object_backend(settings, server=server, at=at) as objects:
         for number, (kind, place, name) in enumerate(_find_named_objects(objects, words, namespace)):
             shown = objects.get_object(kind, place, name)
-            entries = deque(objects.history(kind, place, name), maxlen=MAX_HISTORY_ENTRIES)
+            ref = Ref.parse(f"{kind.name}/{kind.key_of(place, name)}")
+            entries = objects.newest_entries(ref, MAX_HISTORY_ENTRIES).items[::-1]
             related = RelatedItems(
                 _pods_of_group_or_node(objects, kind, shown), objects.events(kind, shown), entries
             )

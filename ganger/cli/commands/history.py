@@ -1,8 +1,7 @@
 """`ganger history`."""
 
-from collections import deque
 from collections.abc import Iterable
-from itertools import dropwhile, islice, takewhile
+from typing import TYPE_CHECKING
 
 import click
 import msgspec
@@ -12,13 +11,15 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.domain.log.events import PAYLOADS
-from ganger.history.gaps import damage_notes
-from ganger.history.history import HistoryEntry
+from ganger.history.history import EntryPage, HistoryEntry
+from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
-from ganger.questions.targets import NameQuery, PeriodQuery
-from ganger.store.skipped_damage import skipping_damage
+from ganger.questions.targets import NameQuery
 from ganger.tables.unsafe_characters import escape_unsafe_characters
+
+if TYPE_CHECKING:
+    from ganger.audit.story.items import StoryPage
 
 
 @click.command()
@@ -69,48 +70,37 @@ def command(
     `-o wide` adds the actor and cause of each event, or the details of --story. `-o json` prints the stored
     events.
     """
-    from ganger.cli.text.history import render_history, render_story
-
-    target, period = (
-        NameQuery(words, namespace, options.is_option_given("namespace")),
-        PeriodQuery(since, until, uid),
+    target = NameQuery(words, namespace, options.is_option_given("namespace"))
+    question = HistoryQuestion(
+        since=since, until=until, uid=uid, types=types, limit=limit, newest_first=order == "newest"
     )
-    with open_question_backend(settings, server) as questions, skipping_damage():
+    with open_question_backend(settings, server) as questions:
         if story:
-            page = questions.story(target, period, types=types, newest_first=order == "newest", limit=limit)
-            if output == "json":
-                print_json(page)
-            else:
-                print_text(render_story(page, wide=output == "wide", screen=current_screen()))
-                _print_notes(page.notes or ())
-            return
-        found = _filter_by_position(questions.history(target, period), since, until)
-        asked: Iterable[HistoryEntry] = (each for each in found if not types or each.type in types)
-        entries = islice(reversed(deque(asked, limit)) if order == "newest" else asked, limit)
-        if output == "json":
-            _print_entries_as_json(entries)
+            _print_story(questions.story(target, question), output)
         else:
-            print_text(render_history(entries, wide=output == "wide", screen=current_screen()))
-        _print_notes(damage_notes())
+            _print_entries(questions.history(target, question), output)
 
 
-def _print_notes(notes: Iterable[str]) -> None:
-    for note in notes:
+def _print_story(page: "StoryPage", output: str | None) -> None:
+    from ganger.cli.text.history import render_story
+
+    if output == "json":
+        print_json(page)
+        return
+    print_text(render_story(page, wide=output == "wide", screen=current_screen()))
+    for note in page.notes or ():
         print_note(note)
 
 
-def _filter_by_position(
-    entries: Iterable[HistoryEntry], since: str | None, until: str | None
-) -> Iterable[HistoryEntry]:
-    """Drop the entries outside the range, if `since` or `until` is a log position and not a time.
+def _print_entries(page: EntryPage, output: str | None) -> None:
+    from ganger.cli.text.history import render_history
 
-    The earlier filter by time is not exact, because several events can share a timestamp.
-    """
-    if since is not None and since.isdecimal():
-        entries = dropwhile(lambda entry: entry.position < int(since), entries)
-    if until is not None and until.isdecimal():
-        entries = takewhile(lambda entry: entry.position <= int(until), entries)
-    return entries
+    if output == "json":
+        _print_entries_as_json(page.items)
+    else:
+        print_text(render_history(page.items, wide=output == "wide", screen=current_screen()))
+    for note in page.notes:
+        print_note(note)
 
 
 def _print_entries_as_json(entries: Iterable[HistoryEntry]) -> None:

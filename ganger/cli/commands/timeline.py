@@ -119,7 +119,7 @@ def _read_timeline(
     with open_for_reading(settings) as cluster, skipping_damage():
         first = parse_moment_option(cluster, since, "--since/--from", may_precede=True)
         last = parse_moment_option(cluster, until, "--until/--to")
-        named = resolve_name(cluster, target, Purpose.OBJECT, last and last.position) if words else None
+        named = resolve_name(cluster, target, Purpose.OBJECT, last) if words else None
         timeline = build_timeline_of(cluster, named, first, last, points=points)
         return add_gpu_counts_to_timeline(cluster, timeline, is_asked=gpus)
 

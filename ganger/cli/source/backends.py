@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, TypeAlias
 import click
 
 from ganger.cli.source.namespace_hints import explaining_unknown_namespace
-from ganger.questions.moments import parse_moment_option
 from ganger.questions.settings import Settings
 from ganger.questions.source import open_source
 
@@ -40,7 +39,7 @@ def open_object_backend(
     from ganger.cli.source.local import LocalObjectReader
 
     with open_for_reading(settings) as cluster:
-        yield LocalObjectReader(cluster, parse_moment_option(cluster, at))
+        yield LocalObjectReader(cluster, at)
 
 
 @contextmanager

@@ -18,23 +18,19 @@ from urllib3 import BaseHTTPResponse
 
 from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
-from ganger.audit.story.items import StoryItem, StoryPage
 from ganger.changes.items import Changes, SearchProgress
 from ganger.cli.errors import FromServer
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
-from ganger.domain.kube.kinds import NAMESPACE, Kind
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 from ganger.domain.kube.url_masking import mask_secrets
-from ganger.domain.kube.wording import HIDDEN
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.history.history import HistoryEntry, to_history_entries
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import Timeline
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import resolve_local_time_by_clock
 from ganger.questions.named_objects import Purpose, ResolvedName
-from ganger.questions.notes import print_note_once, warn
+from ganger.questions.notes import warn
 from ganger.questions.open_cluster import check_cluster_name
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.questions.targets import NameQuery
@@ -43,7 +39,6 @@ from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
-from ganger.store.chain import StoredEvent
 from ganger.whatif.answer import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import with_headline
@@ -52,7 +47,7 @@ from ganger.why.waiting.overview_items import UnstartedJobs
 TIMEOUT_S = 60
 RETRY_BUDGET_S = 60
 """Seconds for which requests are repeated while a server is busy."""
-HISTORY_PAGE_SIZE = 1000
+REJECTIONS_PER_PAGE = 1000
 
 _PROGRESS_INTERVAL_S = 2
 _API_PREFIX = "/ganger/v1"
@@ -127,7 +122,7 @@ class Client:
 
         Each request has a new connection: a write cannot be repeated if an idle one was closed meanwhile.
         """
-        parameters = {name: value for name, value in self._resolve_times(query).items() if value is not None}
+        parameters = {name: value for name, value in self.resolve_times(query).items() if value is not None}
         target = path + (f"?{urlencode(parameters, doseq=True)}" if parameters else "")
         headers = [("Accept", accept), *self._token, *([("Content-Type", _JSON)] if body else [])]
         retry_left_s = RETRY_BUDGET_S
@@ -152,7 +147,7 @@ class Client:
             time.sleep(int(retry_after))
             retry_left_s -= max(int(retry_after), 1)
 
-    def _resolve_times(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+    def resolve_times(self, fields: Mapping[str, Any]) -> dict[str, Any]:
         """Convert times such as `10:15`, which are in this machine's zone and on the server's day."""
         resolved = dict(fields)
         for name in _TIME_FIELDS:
@@ -225,7 +220,7 @@ class Client:
     ) -> Changes:
         """Ask until the server has finished its search, or `deadline` seconds have passed."""
         ends = time.monotonic() + deadline
-        exact = self._resolve_times(query)  # only equal parameters join a search
+        exact = self.resolve_times(query)  # only equal parameters join a search
 
         def ask(longest_s: float, asked: str | None = None) -> Changes:
             seconds = _format_server_deadline(min(longest_s, ends - time.monotonic()))
@@ -278,7 +273,7 @@ class Client:
 
     def whatif(self, question: Mapping[str, Any]) -> WhatIf:
         """Ask the server to simulate changes, and return their effects. Raises FromServer, CannotDo."""
-        return self.request("POST", f"{_API_PREFIX}/whatif", WhatIf, {}, self._resolve_times(question))
+        return self.request("POST", f"{_API_PREFIX}/whatif", WhatIf, {}, self.resolve_times(question))
 
     def config(self, *, at: str | None = None) -> dict[str, Any]:
         """The configuration in force, now or as of `at`. Raises FromServer."""
@@ -289,60 +284,6 @@ class Client:
         return self.request(
             "PUT", f"{_API_PREFIX}/config", dict, {"dryRun": "All" if dry_run else None}, document
         )
-
-    def history(
-        self,
-        kind: Kind | str,
-        namespace: str,
-        name: str,
-        *,
-        since: str | None = None,
-        until: str | None = None,
-        uid: str | None = None,
-    ) -> Iterator[HistoryEntry]:
-        """Fetch an object's history page by page, skipping events the server hides. Raises FromServer."""
-        path = f"{_ganger_api_path(kind, namespace, name)}/history"
-
-        def earlier_events(_: str, before: int | None, types: Sequence[str]) -> Iterator[StoredEvent]:
-            while before is not None:
-                query: Query = {"before": str(before), "order": "newest", "type": types}
-                page = self.request("GET", path, _EventPage, query)
-                yield from (_to_stored_event(each) for each in page.items if each.hash != HIDDEN)
-                before = page.next
-
-        return to_history_entries(
-            self._iter_events(path, since=since, until=until, uid=uid),
-            f"{kind}/{namespace}/{name}"
-            if isinstance(kind, str)
-            else f"{kind.name}/{kind.key_of(namespace, name)}",
-            self._event_at,
-            earlier=None if since is None else earlier_events,
-        )
-
-    def story(
-        self,
-        kind: Kind | str,
-        namespace: str,
-        name: str,
-        query: Query,
-        *,
-        newest_first: bool,
-        limit: int | None,
-    ) -> StoryPage:
-        """Fetch an object's condensed history page by page, up to `limit` items. Raises FromServer."""
-        path = f"{_ganger_api_path(kind, namespace, name)}/history"
-        order, cursor = ("newest", "before") if newest_first else ("oldest", "after")
-        parameters = {**query, "view": "story", "order": order}
-        items: list[StoryItem] = []
-        while True:
-            parameters["limit"] = str(
-                HISTORY_PAGE_SIZE if limit is None else min(HISTORY_PAGE_SIZE, limit - len(items))
-            )
-            page = self.request("GET", path, StoryPage, parameters)
-            items += page.items
-            if page.next is None or len(items) == limit:
-                return msgspec.structs.replace(page, items=tuple(items))
-            parameters[cursor] = str(page.next)
 
     def rejections(
         self, query: Query, deadline: float, *, newest_first: bool, limit: int | None
@@ -355,8 +296,8 @@ class Client:
         end = time.monotonic() + deadline
         while True:
             parameters["deadline"] = _format_server_deadline(end - time.monotonic())
-            missing = HISTORY_PAGE_SIZE if limit is None else limit - len(items)
-            parameters["limit"] = str(min(HISTORY_PAGE_SIZE, missing))
+            missing = REJECTIONS_PER_PAGE if limit is None else limit - len(items)
+            parameters["limit"] = str(min(REJECTIONS_PER_PAGE, missing))
             page = self.request("GET", f"{_API_PREFIX}/rejections", RejectionPage, parameters)
             notes = dict.fromkeys((*page.notes, *notes))
             items += page.items
@@ -370,19 +311,6 @@ class Client:
         parameters = {**query, "by": by, "deadline": _format_server_deadline(deadline)}
         counts = self.request("GET", f"{_API_PREFIX}/rejections", RejectionCounts, parameters)
         return msgspec.structs.replace(counts, items=counts.items[:limit])
-
-    def _iter_events(self, path: str, **query: str | None) -> Iterator[StoredEvent]:
-        after: int | None = 0
-        while after is not None:
-            page = self.read(path, _EventPage, after=str(after), limit=str(HISTORY_PAGE_SIZE), **query)
-            yield from (_to_stored_event(each) for each in page.items if each.hash != HIDDEN)
-            for note in page.notes:
-                print_note_once(note)
-            after = page.next
-
-    def _event_at(self, position: int) -> Event:
-        stored = _to_stored_event(self.read(f"{_API_PREFIX}/log/{position}", _EventItem))
-        return EVENT_READER.decode_event(stored.type, stored.line)
 
     def take_warnings(self) -> Sequence[str]:
         taken, self.warnings = self.warnings, []
@@ -425,34 +353,12 @@ class ObjectTable(msgspec.Struct):
     columns: list[TableColumn] = msgspec.field(name="columnDefinitions")
 
 
-class _EventItem(msgspec.Struct):
-    """An event from the server: its line in the log, byte for byte, and its hash."""
-
-    event: msgspec.Raw
-    hash: str
-
-
 class _IndexResponse(msgspec.Struct):
     time: datetime | None
 
 
 class _LogHeadResponse(msgspec.Struct):
     position: int
-
-
-class _EventPage(msgspec.Struct):
-    """A page of events; `next` is the position after which the next page begins, None on the last one."""
-
-    items: list[_EventItem]
-    next: int | None = None
-    notes: tuple[str, ...] = ()
-
-
-def _to_stored_event(item: _EventItem) -> StoredEvent:
-    envelope = decode_line(bytes(item.event))
-    return StoredEvent(
-        envelope.position, envelope.kind, envelope.at, bytes(item.event), bytes.fromhex(item.hash)
-    )
 
 
 def kube_api_path(kind: Kind, namespace: str, name: str | None = None, api_version: str | None = None) -> str:
@@ -465,6 +371,15 @@ def kube_api_path(kind: Kind, namespace: str, name: str | None = None, api_versi
     if name is not None:
         parts.append(quote(name, safe=""))
     return "/".join(parts)
+
+
+def path_parts_of(ref: Ref) -> tuple[Kind | str, str, str]:
+    """Return the kind, namespace and name for a URL. The kind of a job is a string."""
+    return find_kind(ref.kind) or find_recorded_kind(ref.kind) or ref.kind, ref.namespace, ref.name
+
+
+def history_path(ref: Ref) -> str:
+    return f"{_ganger_api_path(*path_parts_of(ref))}/history"
 
 
 def _ganger_api_path(kind: Kind | str, namespace: str, name: str) -> str:

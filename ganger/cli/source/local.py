@@ -1,14 +1,16 @@
 """Objects of a cluster in the store."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from ganger.cli.source.objects import ApiObject
 from ganger.domain.describing.kube_events import KubeEvent
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found_error
-from ganger.history.history import HistoryEntry, object_history
+from ganger.history.history import EntryPage
 from ganger.history.kube_events import as_core_v1_event, events_about_pod, recent_events
 from ganger.history.lookup.find import not_found_with_hint
-from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
+from ganger.questions.moments import parse_moment_option, resolve_local_time
 from ganger.questions.named_objects import Purpose, ResolvedName, resolve_name
 from ganger.questions.targets import NameQuery
 from ganger.tables.printer_columns import CellTable, build_table
@@ -18,12 +20,13 @@ from ganger.worker.cluster import Cluster
 
 
 class LocalObjectReader:
-    def __init__(self, cluster: Cluster, moment: Moment | None = None) -> None:
+    def __init__(self, cluster: Cluster, at: str | None = None) -> None:
+        moment = parse_moment_option(cluster, at)
         self._cluster = cluster
         self._state = cluster.state if moment is None else cluster.state_at(moment.position)
-        self._position = None if moment is None else moment.position
-        self._until = None if moment is None else moment.now
-        self._now = cluster.clock.now() if moment is None else moment.now
+        self._at = at
+        self._moment = moment
+        self._now = present_time(cluster) if moment is None else moment.now
 
     @property
     def source(self) -> Cluster:
@@ -40,7 +43,7 @@ class LocalObjectReader:
 
     def resolve_name(self, target: NameQuery) -> ResolvedName:
         """Return the named object, or the gang or Pod of the named job. Raises NotFound."""
-        return resolve_name(self._cluster, target, Purpose.OBJECT, self._position)
+        return resolve_name(self._cluster, target, Purpose.OBJECT, self._moment)
 
     def list_objects(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
         """The objects of a kind, of one namespace or all, sorted by namespace and name."""
@@ -61,9 +64,14 @@ class LocalObjectReader:
         """Return the computed values that tables show for an object, such as a node's usage."""
         return collect_computed_column_values(self._state, kind, [key_of(shown)], self._now)
 
-    def history(self, kind: Kind, namespace: str, name: str) -> Iterator[HistoryEntry]:
-        """The history of an object, oldest first."""
-        return object_history(self._cluster, kind, kind.key_of(namespace, name), until=self._until)
+    def newest_entries(self, ref: Ref, limit: int) -> EntryPage:
+        """Return the end of an object's history, the newest first."""
+        from ganger.questions.history_question import HistoryQuestion, read_entry_page
+
+        until = resolve_local_time(self._cluster, self._at, "--at")
+        return read_entry_page(
+            self._cluster, ref, HistoryQuestion(until=until, limit=limit, newest_first=True)
+        )
 
     def events(self, kind: Kind, shown: ApiObject) -> list[ApiObject]:
         """The Kubernetes Events about an object, the newest last."""

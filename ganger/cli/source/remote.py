@@ -1,12 +1,14 @@
 """Objects of a cluster on a server, through Kubernetes' API."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client, ObjectListResponse, kube_api_path
 from ganger.cli.source.objects import ApiObject, RequestResult
+from ganger.cli.source.remote_history import fetch_entry_page
 from ganger.cli.source.remote_names import resolve_name_on_server
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -15,7 +17,8 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
-from ganger.history.history import HistoryEntry
+from ganger.history.history import EntryPage
+from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.named_objects import Purpose, ResolvedName
 from ganger.questions.notes import warn
 from ganger.questions.settings import DEFAULT_NAMESPACE
@@ -108,9 +111,11 @@ class RemoteObjectReader:
             },
         )
 
-    def history(self, kind: Kind, namespace: str, name: str) -> Iterator[HistoryEntry]:
-        """The history of an object, oldest first. Raises FromServer."""
-        return self._client.history(kind, namespace, name, until=self._at)
+    def newest_entries(self, ref: Ref, limit: int) -> EntryPage:
+        """Fetch the end of an object's history, the newest first. Raises FromServer."""
+        return fetch_entry_page(
+            self._client, ref, HistoryQuestion(until=self._at, limit=limit, newest_first=True)
+        )
 
     def events(self, kind: Kind, shown: ApiObject) -> list[ApiObject]:
         """The Kubernetes Events about an object, the newest last. Raises FromServer."""

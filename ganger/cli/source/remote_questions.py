@@ -1,7 +1,6 @@
 """The questions of `LocalQuestions`, asked of a server."""
 
 import math
-from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ganger.audit.rejection_items import RejectionCounts, RejectionPage
@@ -9,12 +8,12 @@ from ganger.audit.rejections import Paging, RejectionFilter
 from ganger.audit.story.items import StoryPage
 from ganger.changes.items import Changes, SearchProgress
 from ganger.cli.errors import FromServer
-from ganger.cli.source.client import Client
+from ganger.cli.source.client import Client, path_parts_of
+from ganger.cli.source.remote_history import fetch_entry_page, fetch_story_page
 from ganger.cli.source.remote_names import resolve_name_on_server
-from ganger.domain.kube.kinds import Kind, find_kind
-from ganger.history.history import HistoryEntry
-from ganger.history.lookup.recorded_kinds import find_recorded_kind
-from ganger.questions.named_objects import Purpose, ResolvedName
+from ganger.history.history import EntryPage
+from ganger.questions.history_question import HistoryQuestion
+from ganger.questions.named_objects import Purpose
 from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.report.totals import GroupBy, Report
@@ -43,7 +42,9 @@ class RemoteQuestions:
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> tuple[Explanation, bool]:
         asked = resolve_name_on_server(self._client, target, Purpose.WHY, at)
-        explanation = self._client.why(*_path_parts_of(asked), at=at, level=max(level, 1), deadline=deadline)
+        explanation = self._client.why(
+            *path_parts_of(asked.ref), at=at, level=max(level, 1), deadline=deadline
+        )
         return explanation, asked.job is not None and explanation.job is not None
 
     def waiting_namespaces(self, *, at: str | None) -> list[str]:
@@ -68,23 +69,13 @@ class RemoteQuestions:
 
             return self._client.changes(query, math.inf if deadline is None else deadline, show)
 
-    def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[HistoryEntry]:
-        asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, period.until)
-        return self._client.history(*_path_parts_of(asked), **period._asdict())
+    def history(self, target: NameQuery, question: HistoryQuestion) -> EntryPage:
+        asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, question.until)
+        return fetch_entry_page(self._client, asked.ref, question)
 
-    def story(
-        self,
-        target: NameQuery,
-        period: PeriodQuery,
-        *,
-        types: Sequence[str] = (),
-        newest_first: bool,
-        limit: int | None,
-        before: int | None = None,
-    ) -> StoryPage:
-        query = {**period._asdict(), "type": types, "before": None if before is None else str(before)}
-        asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, period.until)
-        return self._client.story(*_path_parts_of(asked), query, newest_first=newest_first, limit=limit)
+    def story(self, target: NameQuery, question: HistoryQuestion) -> StoryPage:
+        asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, question.until)
+        return fetch_story_page(self._client, asked.ref, question)
 
     def rejections(
         self,
@@ -149,9 +140,3 @@ class RemoteQuestions:
             result = self._client.whatif(question)
         result = with_doubts_from_skipped(result, changes.skipped)
         return mark_uncertain_starts_unknown(result)  # a server of an earlier release has not done so
-
-
-def _path_parts_of(resolved: ResolvedName) -> tuple[Kind | str, str, str]:
-    """Return the kind, namespace and name for a URL. The kind of a job is a string."""
-    ref = resolved.ref
-    return find_kind(ref.kind) or find_recorded_kind(ref.kind) or ref.kind, ref.namespace, ref.name

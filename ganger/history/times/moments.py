@@ -1,6 +1,7 @@
 """Moments in the log: a position, a time, or an age such as `2h`.
 
-Ages and times such as `10:15` count from the cluster's clock, which for a file stands at its end.
+Ages and times such as `10:15` count from the cluster's clock, which for a file or an imported record stands
+at its end.
 """
 
 import re
@@ -17,6 +18,7 @@ from ganger.domain.kube.times import (
     rfc3339_micro,
     strip_zero_micros,
 )
+from ganger.history.times.present import clock_time
 from ganger.history.times.written_times import (
     AGE,
     SECONDS_BY_UNIT,
@@ -53,9 +55,8 @@ def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) ->
     if text.isascii() and text.isdecimal():
         return Moment(int(text), _time_at_position(cluster, int(text)))
     now = _parse_age_or_time(cluster, text)
-    present = cluster.clock.now()
-    if now > present:
-        raise Expired(f"{text} is in the future: it is {rfc3339(present)} now")
+    if now > cluster.clock.now():
+        raise Expired(f"{text} is in the future: it is {rfc3339(clock_time(cluster))} now")
     position = cluster.log.position_at(now)
     begins = (
         None
@@ -88,7 +89,7 @@ def human_time_to_rfc3339(cluster: Cluster, text: str, zone: tzinfo | None = UTC
     A date without a year gets a year that the log covers, if possible. Raises ValueError for an impossible
     date or time. A `zone` of None is that of this machine.
     """
-    now = cluster.clock.now()
+    now = clock_time(cluster)
     meant = parse_human_time(text, _to_utc_datetime(now), zone)
     if meant is None:
         return None
@@ -145,7 +146,7 @@ def _parse_age_or_time(cluster: Cluster, text: str) -> int:
     seconds = parse_seconds_ago(text)
     age = AGE.fullmatch(text if seconds is None else f"{seconds}s")
     if age is not None:
-        return max(cluster.clock.now() - _age_match_to_us(age), 0)
+        return max(clock_time(cluster) - _age_match_to_us(age), 0)
     exact = human_time_to_rfc3339(cluster, text) or text
     try:
         return parse_rfc3339(exact)

@@ -1,7 +1,7 @@
 """The "now" of a question: the time until which an answer counts, unless the user names another time.
 
 It is the time of the cluster's clock, but a record knows nothing of the time after its recorder stopped.
-Writers, the metrics and typed ages such as `2h` use the clock itself.
+Typed ages such as `2h` count from `clock_time`. Writers and the metrics use the clock itself.
 """
 
 from typing import Final
@@ -25,10 +25,15 @@ def present_time(cluster: Cluster) -> int:
     """Return the "now" of a question, in microseconds. Read it once for a request, and pass it on."""
     if cluster.state.observed is None:
         return cluster.clock.now()
+    return recorder_stop_time(cluster) or clock_time(cluster)
+
+
+def clock_time(cluster: Cluster) -> int:
+    """Return the time of the cluster's clock (µs). The clock of an imported record stands at its end."""
     # The clock of a file already stands at its end.
     if isinstance(cluster.clock, SystemClock) and is_imported_record(cluster):
         return cluster.log.head().at
-    return recorder_stop_time(cluster) or cluster.clock.now()
+    return cluster.clock.now()
 
 
 def default_period_end(cluster: Cluster, now: int, since: int | None = None) -> int:

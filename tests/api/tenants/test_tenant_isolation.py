@@ -55,7 +55,7 @@ VARIANTS = {
     "change": ["delete", "priority"],
     "from": ["1"],
     "limit": ["1"],
-    "view": ["story"],
+    "view": ["story", "entries"],
     "explain": ["true", "true&by=cause", "true&by=job"],
 }
 """Values for the query parameters which change what an answer has."""

@@ -13,6 +13,7 @@ from ganger.domain.state.gating import GANG_NAME
 from ganger.domain.workloads.gang_systems.kai import KAI_GROUP
 from ganger.domain.workloads.gang_systems.kueue import GROUP_NAME
 from ganger.domain.workloads.gang_systems.volcano import VOLCANO_GROUP
+from ganger.history.times.moments import resolve_moment
 from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.targets import NameQuery
 from ganger.whatif.deleted_jobs import delete_from_fork
@@ -26,7 +27,8 @@ from support.running.tokens import bearer, require_tokens
 
 
 def meaning(cluster, name, purpose=Purpose.WHY, position=None):
-    return resolve_name(cluster, NameQuery((name,), "default", only=False), purpose, position).subject
+    at = None if position is None else resolve_moment(cluster, str(position))
+    return resolve_name(cluster, NameQuery((name,), "default", only=False), purpose, at).subject
 
 
 def job_of_gang(name, gang, field="labels", key=GANG_NAME):

@@ -25,7 +25,6 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.history.history import object_history
 from ganger.history.times.moments import resolve_moment
 from ganger.sources.reading.audit_logs import open_audit_log
 from ganger.sources.reading.files import open_file_source
@@ -36,6 +35,7 @@ from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import DATA
+from support.questions.histories import object_history
 
 FOLDER = DATA / "recordings" / "clusters" / "audit"
 LOGS = sorted(FOLDER.glob("*/*.audit.jsonl"))

@@ -4,7 +4,7 @@ from itertools import count
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.history.history import HistoryEntry, object_history
+from ganger.history.history import HistoryEntry
 from ganger.store.engine import Store
 from ganger.why.answer.explanation import Explanation
 from ganger.why.question import why
@@ -12,6 +12,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import VIRTUAL_START_US, Manifest
+from support.questions.histories import object_history
 
 
 class Live:
@@ -67,7 +68,6 @@ class Live:
     ) -> list[HistoryEntry]:
         """What concerns `subject`."""
         kind, _, key = subject.partition("/")
-        found = object_history(
+        return object_history(
             self.cluster, kind_named(kind), key, after=after, limit=limit, since=since, until=until
         )
-        return list(found)

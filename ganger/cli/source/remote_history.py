@@ -1,0 +1,60 @@
+"""Sends the question of `ganger history` to a server, and joins the pages of its answer."""
+
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from ganger.audit.story.items import StoryPage
+from ganger.cli.errors import FromServer
+from ganger.cli.source.client import Client, history_path
+from ganger.domain.errors import BadRequest
+from ganger.domain.findings.phrase import Ref
+from ganger.history.history import EntryPage
+from ganger.questions.history_question import LARGEST_PAGE, HistoryQuestion
+
+_Page = TypeVar("_Page", EntryPage, StoryPage)
+
+
+def fetch_entry_page(client: Client, ref: Ref, question: HistoryQuestion) -> EntryPage:
+    """Fetch the history of an object or a job in words. Raises FromServer."""
+    try:
+        return _fetch_pages(client, ref, question, "entries", EntryPage)
+    except FromServer as refusal:
+        lacks_view = refusal.reason == BadRequest.reason and refusal.message.startswith("view:")
+        if not lacks_view:
+            raise
+    from ganger.cli.source.older_history import word_stored_events
+
+    return word_stored_events(client, ref, question)
+
+
+def fetch_story_page(client: Client, ref: Ref, question: HistoryQuestion) -> StoryPage:
+    """Fetch the story of an object or a job. Raises FromServer."""
+    return _fetch_pages(client, ref, question, "story", StoryPage)
+
+
+def _fetch_pages(client: Client, ref: Ref, question: HistoryQuestion, view: str, kind: type[_Page]) -> _Page:
+    """Fetch pages until the question's limit or the end, and return them as one page."""
+    query = {
+        **client.resolve_times({"since": question.since, "until": question.until}),
+        "view": view,
+        "uid": question.uid,
+        "type": question.types,
+        "order": "newest" if question.newest_first else "oldest",
+        "after": str(question.after),
+        "before": None if question.before is None else str(question.before),
+    }
+    cursor = "before" if question.newest_first else "after"
+
+    def fetch_page(fetched: int) -> _Page:
+        missing = LARGEST_PAGE if question.limit is None else question.limit - fetched
+        limit = str(min(missing, LARGEST_PAGE))
+        return client.request("GET", history_path(ref), kind, {**query, "limit": limit})
+
+    whole: _Page = fetch_page(0)
+    while whole.next is not None and len(whole.items) != question.limit:
+        query[cursor] = str(whole.next)
+        page: _Page = fetch_page(len(whole.items))
+        notes = tuple(dict.fromkeys((*(whole.notes or ()), *(page.notes or ()))))
+        whole = replace(page, items=(*whole.items, *page.items), notes=notes or page.notes)
+    return whole

@@ -1,0 +1,157 @@
+"""The question of `ganger history`, and its answer in three views: stored events, entries and the story.
+
+The command, the route, the web page, Python and MCP all ask here.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from ganger.domain.findings.phrase import Ref, always_visible
+from ganger.domain.kube.times import rfc3339
+from ganger.history.excerpt import Excerpt, ExcerptBound
+from ganger.history.gaps import damage_notes
+from ganger.history.history import EntryPage, HistoryEntry
+from ganger.history.selection import parse_time_field
+from ganger.history.times.present import clock_time
+from ganger.store.chain import StoredEvent
+from ganger.store.skipped_damage import skipping_damage
+from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.audit.story.items import StoryPage
+
+LARGEST_PAGE: Final = 10_000
+"""The most items that a server sends in one page."""
+
+_Item = TypeVar("_Item", StoredEvent, HistoryEntry)
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryQuestion:
+    """The filters of a history. None, and no `types`, select all.
+
+    `since` and `until` are inclusive, and each is a position, an RFC 3339 time or an age. `after` and
+    `before` are exclusive positions, which turn the pages. `uid` selects one of the objects that had a name.
+    """
+
+    since: str | None = None
+    until: str | None = None
+    uid: str | None = None
+    types: tuple[str, ...] = ()
+    after: int = 0
+    before: int | None = None
+    limit: int | None = None
+    newest_first: bool = False
+
+
+class EventPage(NamedTuple):
+    """A page of stored events. `next` and `notes` are as in a LogPage."""
+
+    items: list[StoredEvent]
+    next: int | None
+    notes: tuple[str, ...]
+
+
+@skipping_damage()
+def read_event_page(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> EventPage:
+    """Return the stored events of an object or a job. Raises BadRequest, Expired or NotFound."""
+    excerpt = _select_excerpt(cluster, ref, question)
+    needs_all = question.limit is None or question.newest_first or bool(question.types)
+    needed = None if needs_all else (question.limit or 0) + 1
+    events = excerpt.events(after=question.after, before=question.before, limit=needed)
+    items, following = take_page(events, question)
+    return EventPage(items, following, damage_notes())
+
+
+@skipping_damage()
+def read_entry_page(
+    cluster: Cluster,
+    ref: Ref,
+    question: HistoryQuestion,
+    *,
+    is_shown: Callable[[StoredEvent], bool] = lambda _: True,
+) -> EntryPage:
+    """Return a sentence for each event and each gap of the record. Raises like `read_event_page`.
+
+    An event is described by what it changes, so a later page also reads the events of the earlier pages.
+    """
+    excerpt = _select_excerpt(cluster, ref, question)
+    items, following = take_page(excerpt.history_entries(is_shown), question)
+    return EntryPage(items=tuple(items), next=following, notes=(*_notes_on_period(excerpt), *damage_notes()))
+
+
+@skipping_damage()
+def read_story_page(
+    cluster: Cluster, ref: Ref, question: HistoryQuestion, *, sees: Callable[[str], bool] = always_visible
+) -> "StoryPage":
+    """Return the waits and runs of a job, with their causes. Raises like `read_event_page`."""
+    from ganger.audit.story.story import build_story_page  # it loads all that explains a rejection
+
+    excerpt = _select_excerpt(cluster, ref, question)
+    story = build_story_page(
+        excerpt,
+        after=question.after,
+        before=question.before,
+        limit=question.limit,
+        types=question.types,
+        newest_first=question.newest_first,
+        sees=sees,
+    )
+    notes = (*_notes_on_period(excerpt), *(story.notes or ()))
+    return replace(story, notes=notes or UNSET)
+
+
+def take_page(oldest_first: Iterable[_Item], question: HistoryQuestion) -> tuple[list[_Item], int | None]:
+    """Return the items of the page that was asked for, and the position at which the next page begins."""
+    wanted = (each for each in oldest_first if _is_wanted(each, question))
+    limit = question.limit
+    with_one_more = None if limit is None else limit + 1
+    if question.newest_first:
+        items = list(reversed(deque(wanted, with_one_more)))
+    else:
+        items = list(islice(wanted, with_one_more))
+    if limit is None or len(items) <= limit:
+        return items, None
+    return items[:limit], items[limit - 1].position
+
+
+def _is_wanted(item: StoredEvent | HistoryEntry, question: HistoryQuestion) -> bool:
+    if question.types and item.type not in question.types:
+        return False
+    if question.before is not None and item.position >= question.before:
+        return False
+    return item.position > question.after
+
+
+def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Excerpt:
+    since = _parse_bound(cluster, "since", question.since)
+    until = _parse_bound(cluster, "until", question.until)
+    if until is not None and _is_in_future(cluster, until):
+        until = None  # otherwise a wait would be counted until then
+    return Excerpt(cluster, ref, since, until, question.uid).require_existing()
+
+
+def _parse_bound(cluster: Cluster, field: str, text: str | None) -> ExcerptBound | None:
+    if text is None:
+        return None
+    position = int(text) if text.isdecimal() else None
+    return ExcerptBound(parse_time_field(cluster, field, text), position)
+
+
+def _is_in_future(cluster: Cluster, bound: ExcerptBound) -> bool:
+    """A log that was simulated in virtual time can be ahead of the clock."""
+    return bound.at > max(clock_time(cluster), cluster.log.head().at)
+
+
+def _notes_on_period(excerpt: Excerpt) -> tuple[str, ...]:
+    """Say so if the period has not begun. That is no error, since a client's clock may be a little ahead."""
+    if excerpt.since is None or not _is_in_future(excerpt.cluster, excerpt.since):
+        return ()
+    now = rfc3339(clock_time(excerpt.cluster))
+    return (f"The period begins in the future, at {rfc3339(excerpt.since.at)}. It is {now} now.",)
