@@ -51,10 +51,10 @@ def describe_job_size(progress: PodSetProgress) -> Sequence[str]:
 
 def waiting_job_figures(answer: Explanation) -> Iterator[KeyFigure]:
     """Yield the headline numbers of a waiting job: wait, attempts, competing and overtaking jobs."""
-    if answer.waiting_since is None:
+    if answer.waiting_for_nodes_since is None:
         return
-    waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
-    yield KeyFigure(format_duration(waited), "waiting, since", answer.waiting_since)
+    waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_for_nodes_since)
+    yield KeyFigure(format_duration(waited), "waiting, since", answer.waiting_for_nodes_since)
     attempts, noun = count_attempts_of_wait(answer)
     if attempts:
         yield KeyFigure(str(attempts), noun)

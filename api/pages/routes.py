@@ -368,13 +368,13 @@ def _job_size_and_headline_figures(
 ) -> dict[str, object]:
     figures = waiting_job_figures(answer)
     if progress is None:
-        is_gone = answer.waiting_since is None
+        is_gone = answer.waiting_for_nodes_since is None
         phases = (
             count_pods_by_last_phase(cluster, answer.object.subject, answer.at.position) if is_gone else None
         )
     else:
         phases = progress.phases
-        if answer.waiting_since is None:
+        if answer.waiting_for_nodes_since is None:
             until = ExcerptBound(parse_rfc3339(answer.at.time), position)
             excerpt = Excerpt(cluster, Ref.parse(answer.object.subject), until=until)
             if lives := excerpt.object_lifetimes:

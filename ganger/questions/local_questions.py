@@ -219,6 +219,7 @@ class LocalQuestions:
         """Resolve the name, and the times that are in this machine's zone, as a client does for a server."""
         since = resolve_local_time(self.cluster, question.since, "--since")
         until = resolve_local_time(self.cluster, question.until, "--until/--at")
+        parse_time_option(self.cluster, since, "--since")  # so that an error names the option
         end = parse_moment_option(self.cluster, until, "--until/--at")
         return resolve_history_target(self.cluster, target, end), replace(question, since=since, until=until)
 

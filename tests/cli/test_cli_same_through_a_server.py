@@ -1,16 +1,19 @@
 """Each question gets the same answer from a store and from a server on that store."""
 
+import json
 import re
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
+import httpx2
 import pytest
 
 from ganger.api.clusters import Clusters
 from ganger.cli.main import run
-from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log.events import NotWatched
 from ganger.record.writer import RecordWriter
 from ganger.worker.clocks import SystemClock
@@ -52,7 +55,9 @@ def _record_with_a_gap(folder: Path) -> Source:
 def _record_of_a_killed_recorder(folder: Path) -> Source:
     written = MemoryCluster(folder)
     writer = RecordWriter(written.cluster, "uid", "scheduling")
-    writer.write([seen(node("n1", gpu=1)), seen(group("g", 1))], {"pods": "1"})
+    first = node("n1", gpu=1)
+    first["metadata"]["creationTimestamp"] = rfc3339(written.clock.now())
+    writer.write([seen(first), seen(group("g", 1))], {"pods": "1"})
     broken = written.clock.now() + MINUTE
     written.clock.advance_to(broken + MINUTE)
     gap = NotWatched(cause="stopped", kinds=("nodes", "pods"), since=broken, until=written.clock.now())
@@ -86,6 +91,7 @@ QUESTIONS = [
     "history {job} --since 99999",
     "history {job} --since 2000-01-01T00:00:00Z",
     "history {job} --until 2000-01-01T00:00:00Z",
+    "history {job} --since 90s",
     "history {job} --uid none",
     "history {job} --story",
     "history {job} --story --since {middle} -o json",
@@ -150,3 +156,49 @@ def test_a_server_gives_the_answer_of_its_store(
     assert "Usage:" not in local.err
     assert (remote.out + remote.err).splitlines() == (local.out + local.err).splitlines()
     assert remote == local
+
+
+@pytest.mark.parametrize("source", [_record_of_a_killed_recorder], indirect=True)
+class TestAfterTheRecorderHasStopped:
+    @pytest.fixture(autouse=True)
+    def _ask_three_hours_later(self, source: Source, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(SystemClock, "now", lambda _: source.now)
+
+    def test_a_history_has_the_gap(self, source: Source, ganger: Ganger) -> None:
+        entries = json.loads(ganger.out("history", source.node, "-o", "json", "--server", source.url))
+
+        assert [each["type"] for each in entries] == ["NodeAdded", "NotWatched"]
+
+    def test_ages_end_with_the_record(self, source: Source, ganger: Ganger) -> None:
+        header, row = ganger.out("get", "nodes", "--server", source.url).splitlines()
+
+        assert row[header.index("AGE") :].split()[0] == "9m"
+
+    @pytest.mark.parametrize("view", [[], ["--story"]])
+    def test_a_period_in_the_future_is_named(self, source: Source, ganger: Ganger, view: list[str]) -> None:
+        future = "2999-01-01T00:00:00Z"
+        result = ganger("history", source.job, *view, "--since", future, "--server", source.url)
+
+        assert result.code == 0
+        assert f"begins in the future, at {future}" in result.err
+
+    def test_a_wait_is_not_counted_into_the_future(self, source: Source) -> None:
+        story = f"{source.url}/ganger/v1/namespaces/default/podgroups/g/history?view=story"
+
+        assert httpx2.get(f"{story}&until=2999-01-01T00:00:00Z").json() == httpx2.get(story).json()
+
+    @pytest.mark.parametrize("options", [[], ["--since", "4"], ["--order", "newest", "--limit", "1"]])
+    def test_the_client_words_the_events_of_an_older_server(
+        self, source: Source, ganger: Ganger, monkeypatch: pytest.MonkeyPatch, options: list[str]
+    ) -> None:
+        def refuse(*_: object, **__: object) -> None:
+            raise BadRequest("view: Invalid value: \"entries\": Input should be 'story'")
+
+        words = ["history", source.job, *options, "-o", "json", "--server", source.url]
+        entries = json.loads(ganger.out(*words, "--type", "PodAdded", "--type", "PodGroupAdded"))
+        monkeypatch.setattr("ganger.api.routers.history.read_entry_page", refuse)
+
+        result = ganger(*words)
+
+        assert json.loads(result.out) == entries != []
+        assert "older release" in result.err

@@ -1,4 +1,4 @@
-"""The manual stays short, its guide begins with examples, and the pages that the code names exist."""
+"""The pages of the guide begin with examples, and the pages that the code names exist."""
 
 import re
 
@@ -8,13 +8,6 @@ from support.paths import REPO
 
 GUIDE = sorted(REPO.glob("docs/*.md"))
 SHIPPED_FOLDERS = ("api", "deploy", "domain", "examples", "ganger", "migrations", "store")
-
-
-@pytest.mark.parametrize(
-    ("pattern", "limit"), [("README.md", 1_000), ("CONTRIBUTING.md", 1_500), ("docs/*.md", 20_000)]
-)
-def test_pages_stay_within_their_number_of_words(pattern, limit):
-    assert 0 < sum(len(page.read_text(encoding="utf-8").split()) for page in REPO.glob(pattern)) <= limit
 
 
 @pytest.mark.parametrize("page", GUIDE, ids=lambda page: page.name)

@@ -10,7 +10,7 @@ import msgspec
 from ganger.cli.source.client import Client, Query, history_path
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import HIDDEN
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.envelope import OBSERVER, decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.history import EntryPage, to_history_entries
@@ -35,7 +35,7 @@ class _EventPage(msgspec.Struct):
 
 def word_stored_events(client: Client, ref: Ref, question: HistoryQuestion) -> EntryPage:
     """Fetch the stored events of an object or a job, and describe each. Raises FromServer."""
-    notes = dict.fromkeys([_NO_GAPS_NOTE])
+    notes: dict[str, None] = {}
 
     def fetch_events(query: Query, cursor: str, start: int) -> Iterator[StoredEvent]:
         position: int | None = start
@@ -57,6 +57,8 @@ def word_stored_events(client: Client, ref: Ref, question: HistoryQuestion) -> E
     earlier = None if question.since is None else fetch_earlier_events
     entries = to_history_entries(events, ref.subject, fetch_event, earlier=earlier)
     items, following = take_page(entries, question)
+    if any(each.actor == OBSERVER for each in items):
+        notes[_NO_GAPS_NOTE] = None
     return EntryPage(items=tuple(items), next=following, notes=tuple(notes))
 
 

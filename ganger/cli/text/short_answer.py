@@ -202,7 +202,12 @@ def add_quoted_messages(
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
     if has_message and answer.summary:
         _add_message(page, answer, room, "Message", answer.summary)
-    elif is_unsaid and not has_message and answer.waiting_since is not None and not (warnings or has_nodes):
+    elif (
+        is_unsaid
+        and not has_message
+        and answer.waiting_for_nodes_since is not None
+        and not (warnings or has_nodes)
+    ):
         page.add_field_if_set("Said by", "no message of its scheduler was found")
     _add_warnings(page, answer, room, warnings[: None if room is None else _MAX_WARNINGS])
 

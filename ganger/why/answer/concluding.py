@@ -13,8 +13,9 @@ from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary, summarize_wait
-from ganger.why.answer.conclusions import Conclusions, VerdictComparison
+from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, VerdictComparison
 from ganger.why.answer.outlook import lasting_cause_first
+from ganger.why.answer.present_wait import present_wait_of
 from ganger.why.answer.shown_stops import conclude_from_stops
 from ganger.why.answer.status import first_finding_with_code, status_of
 from ganger.why.answer.turn import wait_history_of_case, with_failed_attempts
@@ -39,15 +40,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
     """Build a job's Conclusions. Detail level 0 omits the wait history and Kueue's admission."""
     findings, started = remedied.findings, has_started(case, remedied.findings)
     analysis = analysis_without_pods(case) if case.unit is None else case.unit.analysis
-    status, admission, wait = status_of(case, analysis, findings), _kueue_admission(case), WaitSummary()
-    if case.level and case.record is not None and not is_finished_or_remote(case):
-        has_nodes = status.verdict is VerdictKind.WAITING_ON_BINDING
-        wait = (
-            summarize_wait(case.cluster, case.state, case.record, has_nodes=True)
-            if has_nodes
-            else case.cached(wait_history_of_case)
-        )
-        wait = with_failed_attempts(case, wait)
+    status, admission = status_of(case, analysis, findings), _kueue_admission(case)
     with_reported = with_reported_cause(case, findings)
     shown, prospect = shown_findings_and_prospect(case, findings)
     return Conclusions(
@@ -66,10 +59,29 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         outlook=UNSET if prospect is None else prospect.outlook,
         comparison=_compare_with_cluster_verdict(case, findings, is_quota_judged=admission is not None),
         admission=admission,
-        wait=wait,
+        wait=_wait_summary(case, status, with_reported, prospect) if case.level else WaitSummary(),
         stops=conclude_from_stops(case, findings, None if prospect is None else prospect.outlook),
         titles=group_display_names(case),
     )
+
+
+def _wait_summary(
+    case: Case, status: SchedulingStatus, findings: Sequence[Finding], prospect: Prospect | None
+) -> WaitSummary:
+    """Return the wait of the Pods that have no node. Until the job starts, it begins with the job's wait."""
+    wait = _wait_for_nodes(case, status)
+    waits_for_nodes = wait.since is not None
+    if prospect is not None and (since := present_wait_of(case, findings, prospect.outlook).since):
+        wait = wait._replace(since=rfc3339_micro(since))
+    return with_failed_attempts(case, wait) if waits_for_nodes else wait
+
+
+def _wait_for_nodes(case: Case, status: SchedulingStatus) -> WaitSummary:
+    if case.record is None or is_finished_or_remote(case):
+        return WaitSummary()
+    if status.verdict is VerdictKind.WAITING_ON_BINDING:
+        return summarize_wait(case.cluster, case.state, case.record, has_nodes=True)
+    return case.cached(wait_history_of_case)
 
 
 def shown_findings_and_prospect(

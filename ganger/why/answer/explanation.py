@@ -279,7 +279,8 @@ class Explanation(Brief, frozen=True, kw_only=True):
     woken_by: tuple[str, ...] = ()
     """The types of events that can cause the next attempt. Empty if the attempt is due anyway."""
     waiting_since: str | None = None
-    """Since when the object waits, in RFC 3339; attempts do not change it. None if it does not wait."""
+    """When the job began to wait, or to wait again after a run, in RFC 3339, as in the list of `why -A`.
+    None if it has started and no Pod waits, or if the time is not known."""
     holders: tuple[Holder, ...] = ()
     """The Pods that use what the object lacks, on the nodes that it could use. The largest amount is first,
     and there are at most 100 entries."""
@@ -382,6 +383,12 @@ class Explanation(Brief, frozen=True, kw_only=True):
         """Return True if the object waits for preempted Pods to end; False if there are no victims."""
         has_none = self.preemption is not None and not self.preemption.victims
         return self.verdict is VerdictKind.WAITING_ON_PREEMPTION and not has_none
+
+    @property
+    def waiting_for_nodes_since(self) -> str | None:
+        """Return `waiting_since` if the object waits for its scheduler, and not at another stage."""
+        awaits_first_member = self.quorum is not None and not self.quorum.created and not self.placed
+        return self.waiting_since if self.entity is not None or awaits_first_member else None
 
     @property
     def all_ended(self) -> bool:

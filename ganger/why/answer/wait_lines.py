@@ -36,9 +36,9 @@ def _format_age(explanation: Explanation, time: str | None) -> str:
 
 def describe_wait_time_and_attempts(explanation: Explanation, *, exact: bool = True) -> str:
     """Return text like `since 2026-01-14T06:43:08Z (9d7h), 85 failed attempts`; empty without a wait."""
-    if explanation.waiting_since is None or not parse_rfc3339(explanation.at.time):
+    if explanation.waiting_for_nodes_since is None or not parse_rfc3339(explanation.at.time):
         return ""
-    since = format_time_since(explanation, explanation.waiting_since, exact=exact)
+    since = format_time_since(explanation, explanation.waiting_for_nodes_since, exact=exact)
     count, noun = count_attempts_of_wait(explanation)
     tried = f"{count} {noun}" if count else ""
     return ", ".join(filter(None, (since, tried)))

@@ -30,11 +30,12 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
 from ganger.why.answer.outlook import lasting_cause_first
+from ganger.why.answer.present_wait import wait_start_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.started import has_started, is_obviously_running
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, is_counted_by_its_jobs, wait_start_of
+from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, is_counted_by_its_jobs
 from ganger.worker.cluster import Cluster
 
 RECHECK_INTERVAL_US: Final = 60 * SECOND

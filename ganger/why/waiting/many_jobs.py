@@ -4,18 +4,14 @@ The Cases share a copy of the State, and the findings of equal jobs.
 """
 
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from functools import cached_property
 from typing import NamedTuple
 
-from ganger.domain.describing.contention import wait_start_time
-from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.counts import total_gpus
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
@@ -24,10 +20,8 @@ from ganger.domain.workloads.creation.template_defaults import template_as_creat
 from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.reader import is_active
-from ganger.history.wait import with_wait_of_declaring_job
 from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.cron_runs import is_cron_job
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.job_gpus import (
     PodCountAndGpus,
@@ -38,7 +32,6 @@ from ganger.why.case.job_gpus import (
 )
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
-from ganger.why.checks.started import failing_containers, is_pod_running, runs_on_lost_node
 from ganger.why.trial.admitted_gangs import unplannable_group_reason
 from ganger.why.trial.dry_run_scheduler import SharedStateCopy
 from ganger.worker.cluster import Cluster
@@ -190,32 +183,3 @@ def _gpus_declared_by_groups(case: Case) -> Iterator[PodCountAndGpus]:
                 yield gpus_of_template(
                     case, pods["number"], template_as_created(case.state, group.namespace, pods)
                 )
-
-
-def wait_start_of(case: Case, headline: Finding) -> int | None:
-    """Return when the job began to wait, in microseconds; None if its objects do not show that.
-
-    A job that has Pods may have run for months before it lost one. So its own age counts only without Pods.
-    """
-    job, state = case.job, case.state
-    stopped = (pod for pod in filter(is_active, job.pods) if not is_pod_running(case, pod))
-    times = [_pod_wait_start(case, pod) for pod in stopped if not runs_on_lost_node(case, pod)]
-    if case.record is not None and (since := wait_start_time(state, case.record)) is not None:
-        times.append(with_wait_of_declaring_job(case.cluster, state, case.record, since))
-    if headline.said is not None and headline.code != Code.STARTUP_CRASHED:  # that quote is as old as its Pod
-        times.append(headline.said.since)
-    parts = job.parts
-    if is_cron_job(case) and len(parts) > 1:  # each of its Jobs has a life of its own
-        parts = parts[1:]
-    manifest = parts[0].manifest if parts and not job.pods else None
-    if manifest is not None and (created := manifest["metadata"].get("creationTimestamp")):
-        with suppress(ValueError):  # a file can have any text there, which is then ignored
-            times.append(parse_rfc3339(created))
-    return min(filter(None, times), default=None)
-
-
-def _pod_wait_start(case: Case, pod: Pod) -> int:
-    """Return the Pod's creation time, or its restart if it crashed: it may have run long before."""
-    failing = failing_containers(case, pod) if pod.phase == "Running" else []
-    restarts = (each.began or ((last := each.failure or each.before) and last.began) for each in failing)
-    return min(filter(None, restarts), default=pod.created_us)

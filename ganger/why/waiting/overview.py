@@ -2,24 +2,21 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Iterator
 
 from msgspec import UNSET
 
 from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustworthy
-from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Outlook, Stage
+from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.findings.repeats import mark_repeats
 from ganger.domain.findings.shown import JobCounts, render_finding
 from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
-from ganger.domain.kube.times import LATEST, rfc3339_micro
+from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, plural
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
 from ganger.domain.workloads.jobs.readers.batch import CronJobReader
@@ -34,16 +31,11 @@ from ganger.domain.workloads.read_scope import (
 from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.gaps import asking_about_moment, describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
-from ganger.history.recent_versions import is_dump
-from ganger.history.stops import life_of_job
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
-from ganger.why.answer.shown_stops import was_interrupted
+from ganger.why.answer.present_wait import may_have_run, present_wait_of
 from ganger.why.case.case import Case
-from ganger.why.case.cron_runs import is_cron_job
-from ganger.why.case.failed_pods import has_failed_part
-from ganger.why.case.kueue.stored import condition_of, workload_of_group
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.checks.startup.running_pods import has_current_complaints
 from ganger.why.outlook.prospect import prospect_of
@@ -53,7 +45,6 @@ from ganger.why.waiting.many_jobs import (
     gpu_demand_of,
     gpu_split_of,
     is_counted_by_its_jobs,
-    wait_start_of,
 )
 from ganger.why.waiting.overview_items import UNTESTED_NEXT_RUNS, UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
@@ -193,8 +184,7 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
     demand = gpu_demand_of(case)
     prospect = prospect_of(case, findings)
     is_idle = prospect.outlook is Outlook.IDLE
-    wait = _Wait(awaits_missing_pods=False) if is_idle else _present_wait(case, findings)
-    since = wait.since or wait_start_of(case, findings[0])
+    wait = present_wait_of(case, findings, prospect.outlook)
     findings = lasting_cause_first(case, with_outlook(case, findings), prospect)
     split = gpu_split_of(case, awaits_missing_pods=wait.awaits_missing_pods)
     return UnstartedJob(
@@ -203,55 +193,14 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         gpus_in_use=to_card_count(split.in_use),
         waiting_gpus=0 if is_idle else to_card_count(split.waiting),
         unknown_shares=demand.unknown or UNSET,
-        waiting_since=rfc3339_micro(since) if since else None,
+        waiting_since=rfc3339_micro(wait.since) if wait.since else None,
         job=job_pod_counts(case),
         started=has_started(case, findings),
         findings=mark_repeats(render_finding(each, audience) for each in findings),
         outlook=prospect.outlook,
         object=_object_to_ask_about(case),
-        may_have_run=_may_have_run(case) or UNSET,
+        may_have_run=may_have_run(case) or UNSET,
     )
-
-
-class _Wait(NamedTuple):
-    """What a job's life says of its wait. `since` is None if its objects must show that."""
-
-    awaits_missing_pods: bool
-    since: int | None = None
-
-
-def _present_wait(case: Case, findings: Sequence[Finding]) -> _Wait:
-    """Take a job's wait from its life, as `report` does. The life is read only if the job may have run.
-
-    Once a job has had its nodes, it waits for the GPUs of missing Pods only in a queue.
-    """
-    if is_cron_job(case) and len(case.job.parts) == 1:  # it has no Job
-        return _Wait(awaits_missing_pods=False)
-    if not (_may_have_run(case) or _was_evicted_by_kueue(case)):
-        return _Wait(awaits_missing_pods=True)
-    life, stops = life_of_job(case.cluster, case.state, case.ref)
-    is_queued = any(each.stage is Stage.QUEUE and each.is_blocking for each in findings)
-    has_logged_run = life.started is not None and not is_dump(case.cluster, case.state)
-    since = life.waits_since if stops.is_complete or has_logged_run else None
-    return _Wait(awaits_missing_pods=life.bound is None or is_queued, since=since)
-
-
-def _was_evicted_by_kueue(case: Case) -> bool:
-    workloads = (workload_of_group(case.state, group) for group in case.job.groups)
-    return any(condition_of(workload, "Evicted") for workload in workloads if workload)
-
-
-def _may_have_run(case: Case) -> bool:
-    job = case.job
-    counts_failed_pods = any(part.facts and part.facts.failed_pods for part in job.parts)
-    return _suggest_a_run(job.pods) or counts_failed_pods or has_failed_part(job) or was_interrupted(case)
-
-
-def _suggest_a_run(pods: Sequence[Pod]) -> bool:
-    """Whether Pods have started, and no Pod has been pending since before the first of them did."""
-    starts = [pod_start_time(pod) for pod in pods if pod.bound_to and pod.phase != "Pending"]
-    pending_since = min((pod.created_us for pod in pods if pod.phase == "Pending"), default=LATEST)
-    return min(starts, default=LATEST) < pending_since
 
 
 def _build_unchecked_job(case: Case, failure: Finding) -> UnstartedJob:

@@ -99,7 +99,10 @@ def disagreements(cluster: Cluster, jobs: list[Job] | None = None) -> list[str]:
 
 def _job_disagreements(job: Job) -> Iterator[str]:
     case, listed, row, members = job
-    alone = why_job(case.cluster, case.ref, now=case.now).started
+    answer = why_job(case.cluster, case.ref, now=case.now)
+    alone = answer.started
+    if listed is not None and answer.waiting_since != listed.waiting_since:
+        yield f"it waits since {answer.waiting_since} in why, and since {listed.waiting_since} in why -A"
     is_listed_by_members = listed is None and any(each.started == alone for each in members)
     if alone != job.started and not is_listed_by_members:
         yield f"started is {alone} in why, and {job.started} in why -A"

@@ -8,7 +8,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
 from ganger.domain.observing.observer import Observer
-from ganger.history.excerpt import Excerpt, ExcerptBound
+from ganger.history.excerpt import Excerpt
 from ganger.why.question import why
 from ganger.why.waiting import many_jobs
 from ganger.why.waiting.by_cause import JobsByCause
@@ -194,7 +194,5 @@ def test_under_ganger_schedule_the_jobs_of_other_schedulers_have_their_causes(wo
     (job,), (listed,) = world.jobs.values(), unstarted_jobs_overview(cluster, None, None).items
     assert (job.code, job.outlook) == ("scheduling.resources", "stuck")
     assert listed.findings[0].text == why(cluster, POD, "default/huge").findings[0].text
-    story = build_story_page(
-        Excerpt(cluster, job.ref, ExcerptBound.from_text(None, None), ExcerptBound.from_text(None, None))
-    )
+    story = build_story_page(Excerpt(cluster, job.ref))
     assert [each.findings[0].code for each in story.items if each.findings] == [job.code]
