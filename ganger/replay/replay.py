@@ -17,6 +17,7 @@ from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.events import (
+    ALL_ADVICE,
     VERSIONS,
     Advised,
     ClaimReserved,
@@ -41,8 +42,9 @@ from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
 from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, decode_logged_attempt
 from ganger.store.beginnings import LogStart
-from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
-from ganger.store.files.archive import read_archive
+from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent, require_columns_of_line
+from ganger.store.errors import BadArchive
+from ganger.store.files.archive import find_events_of_type, read_archive
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.store.log import ATTEMPT, EventLog, before_log_start_error
 from ganger.store.snapshots import Snapshots
@@ -73,6 +75,9 @@ _encode = msgspec.json.Encoder().encode
 class ReplaySource(Protocol):
     """A log that can be read from its beginning several times."""
 
+    checks_hashes: bool
+    """Whether `events` checks the hash of each event. If not, the replay checks it."""
+
     def beginning(self) -> LogStart | None:
         """Return the State at which the log begins; None if it begins at position 1."""
         ...
@@ -85,9 +90,15 @@ class ReplaySource(Protocol):
         """The GroupAttempted events, oldest first."""
         ...
 
+    def advice(self) -> Iterator[StoredEvent]:
+        """Yield the Advised events, oldest first."""
+        ...
+
 
 class StoredLog:
     """The log of a stream in a store."""
+
+    checks_hashes = True
 
     def __init__(self, log: EventLog) -> None:
         self.log = log
@@ -102,9 +113,14 @@ class StoredLog:
     def attempts(self) -> Iterator[StoredEvent]:
         return self.log.events_of_type(ATTEMPT, after=self.log.position_before_start())
 
+    def advice(self) -> Iterator[StoredEvent]:
+        return self.log.history(ALL_ADVICE, after=self.log.position_before_start())
+
 
 class ArchivedLog:
     """A `ganger-log` file."""
+
+    checks_hashes = True
 
     def __init__(self, path: str | PathLike[str]) -> None:
         self.path = Path(path)
@@ -133,7 +149,18 @@ class ArchivedLog:
             yield from read_archive(read_lines(source)).events
 
     def attempts(self) -> Iterator[StoredEvent]:
-        return (event for event in self.events() if event.type == ATTEMPT)
+        return self._events_of_type(ATTEMPT)
+
+    def advice(self) -> Iterator[StoredEvent]:
+        return self._events_of_type(ADVISED)
+
+    def _events_of_type(self, event_type: str) -> Iterator[StoredEvent]:
+        try:
+            with open_archive(self.path, "r") as source:
+                yield from find_events_of_type(read_lines(source), event_type)
+        except BadArchive:
+            self.head()  # raises for the first damaged line, which the search may have passed over
+            raise
 
 
 class FieldDifference(msgspec.Struct, frozen=True, rename="camel"):
@@ -258,7 +285,7 @@ class Replay:
         self._begins = self.state.position
         self._checker = ChainChecker(EMPTY_HEAD if beginning is None else beginning.head)
         self._again = DecisionReplayer(self.state, source.attempts())
-        advice = ((each.position, decode_advice(each)) for each in source.events() if each.type == ADVISED)
+        advice = ((each.position, decode_advice(each)) for each in source.advice())
         self._advice = AdviceReplayer(self.state, advice)
         self._attempts = 0
         self._unseen = 0
@@ -283,7 +310,7 @@ class Replay:
                 break
             self._again.redecide_for_current_state()
             self._advice.recompute_for_current_state()
-            envelope = self._checker.check(stored)
+            envelope = self._check_chain(stored)
             divergence = self._compare_event(stored, envelope)
             if divergence is not None:
                 break
@@ -312,6 +339,13 @@ class Replay:
             snapshots=self._compared,
             bad_snapshots=tuple(self._bad),
         )
+
+    def _check_chain(self, stored: StoredEvent) -> Envelope:
+        if not self._source.checks_hashes:
+            return self._checker.check(stored)
+        envelope = self._checker.check_order_of_line(stored.line, stored.hash)
+        require_columns_of_line(stored, envelope)
+        return envelope
 
     def _compare_event(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
         if stored.type == ADVISED:

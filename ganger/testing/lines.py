@@ -31,6 +31,8 @@ Log: TypeAlias = (
 class Lines:
     """An in-memory event log built from encoded lines, with a freshly computed hash chain."""
 
+    checks_hashes = False
+
     def __init__(self, lines: Sequence[bytes], beginning: LogStart | None = None) -> None:
         self._beginning = beginning
         self.stored: list[StoredEvent] = []
@@ -49,6 +51,9 @@ class Lines:
 
     def attempts(self) -> Iterator[StoredEvent]:
         return (event for event in self.stored if event.type == "GroupAttempted")
+
+    def advice(self) -> Iterator[StoredEvent]:
+        return (event for event in self.stored if event.type == "Advised")
 
 
 def as_replay_source(log: Log) -> ReplaySource:

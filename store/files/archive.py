@@ -9,6 +9,7 @@ import contextlib
 from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 from typing import BinaryIO, Final
 
 import msgspec
@@ -33,6 +34,7 @@ PROGRESS_INTERVAL: Final = 2000
 _GZIP: Final = b"\x1f\x8b"
 _FORMAT_MARKERS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
 _JSON_SPACE: Final = b" \t\r\n"
+_JSON_ESCAPE: Final = b"\\u"
 _PREFIX: Final = b'{"hash":"'
 _EVENT_KEY: Final = b'","event":'
 _START_KEY: Final = b'","start":'
@@ -177,6 +179,46 @@ def read_archive(source: Iterable[bytes]) -> Archive:
     start = _parse_start_state(header, lines)
     carried = _parse_carried_events(header, start, lines)
     return Archive(header, start, carried, _parse_events(header, start.head, carried, lines))
+
+
+def find_events_of_type(source: Iterable[bytes], event_type: str) -> Iterator[StoredEvent]:
+    """Yield the events of one type in an exported log, oldest first. Raises BadArchive if one is damaged.
+
+    Only the lines that can name the type are decoded and checked, each against the hash in the line before
+    it. So damage elsewhere is not noticed; `read_archive` finds it.
+    """
+    lines = _number_lines(source)
+    _, first = next(lines, (1, b""))
+    header = parse_header(first)
+    quoted_type = canonical_json(event_type)
+    previous_line: tuple[int, bytes] | None = None
+    for number, raw in islice(lines, header.start_lines, None):
+        can_name_type = quoted_type in raw or _JSON_ESCAPE in raw
+        if can_name_type:
+            event = _check_single_event(raw, number, _hash_of_line(previous_line, header))
+            if event.type == event_type:
+                yield event
+        previous_line = number, raw
+
+
+def _hash_of_line(numbered_line: tuple[int, bytes] | None, header: ArchiveHeader) -> bytes:
+    """Return the hash that an event's line states; for None, the hash before the first event."""
+    if numbered_line is None:
+        return bytes.fromhex(header.chain_hash)
+    number, raw = numbered_line
+    _, digest = _split_line_and_hash(raw, _EVENT_KEY, number, None)
+    return digest
+
+
+def _check_single_event(raw: bytes, number: int, hash_before: bytes) -> StoredEvent:
+    line, digest = _split_line_and_hash(raw, _EVENT_KEY, number, None)
+    if digest != chained_hash(hash_before, line):
+        raise BadArchive("the hash does not match the line and the hash before it", line=number)
+    try:
+        envelope = decode_line(line)
+    except msgspec.DecodeError as error:
+        raise BadArchive(f"the line is not an event: {error}", line=number) from error
+    return StoredEvent(envelope.position, envelope.kind, envelope.at, line, digest)
 
 
 def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
