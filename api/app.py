@@ -101,12 +101,8 @@ def create_app(
         redirect_slashes=False,
     )
     set_plugin_loader(load_installed_plugin)
-    app.state.clusters = clusters
-    app.state.policy = policy or AccessPolicy()
-    if app.state.policy.authority is not None:
-        clusters.index_names()
+    attach_clusters(app, clusters, policy or AccessPolicy())
     app.state.title = title
-    app.state.slots = ServerConcurrencyLimits()
     ganger_routers = (
         index.router,
         history.router,
@@ -146,3 +142,12 @@ def create_app(
     app.add_middleware(GzipMiddleware)
     app.add_middleware(CrossSiteGuard, names=allowed_hosts)
     return app
+
+
+def attach_clusters(app: Application, clusters: Clusters, policy: AccessPolicy) -> None:
+    """Make `app` serve `clusters` under `policy`, from its next request on."""
+    app.state.clusters = clusters
+    app.state.policy = policy
+    app.state.slots = ServerConcurrencyLimits()
+    if policy.authority is not None:
+        clusters.index_names()

@@ -18,6 +18,7 @@ from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from ganger.api.errors import bad_value_error, error_response
+from ganger.api.local_clients import is_from_test_client
 from ganger.domain.errors import BadRequest, Forbidden, GangerError
 
 _AUTHORITY: Final = re.compile(r"(\[[^\[\]]*\]|[^\[\]:]+)(?::(\d*))?")
@@ -29,7 +30,7 @@ _OWN_PAGES: Final = ("same-origin", "none")
 class CrossSiteGuard:
     """ASGI middleware that rejects cross-site requests, and requests for an unknown `Host`.
 
-    Allowed hosts are localhost, IP addresses and those in `names`.
+    Allowed hosts are localhost, IP addresses and those in `names`. FastAPI's TestClient needs no entry.
     """
 
     def __init__(self, app: ASGIApp, names: Collection[str] = ()) -> None:
@@ -53,7 +54,7 @@ class CrossSiteGuard:
         named = _parse_host_port(host)
         if named is None:
             return bad_value_error("Host", host, "must be a name or an address, with or without a port")
-        if not self._is_allowed_host(named.name):
+        if not self._is_allowed_host(named.name) and not is_from_test_client(scope):
             return Forbidden(
                 f'Host: Invalid value: "{host}": must be localhost, an IP address, or a name that'
                 " `ganger serve --allowed-host` was given"

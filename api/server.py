@@ -6,8 +6,8 @@ import logging
 import resource
 import signal
 import socket
-from collections.abc import AsyncIterator, Iterator
-from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, nullcontext, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -15,9 +15,9 @@ import uvicorn
 import uvloop
 
 from ganger.api.access import AccessPolicy
-from ganger.api.app import Application, create_app
+from ganger.api.app import create_app
 from ganger.api.auth.policy_setup import access_policy_from_options, check_tls, require_auth_if_exposed
-from ganger.api.auth.server_options import AccessOptions, ServerOptions
+from ganger.api.auth.server_options import ServerOptions
 from ganger.api.clusters import Clusters
 from ganger.api.idle_connections import limited_http_protocol
 from ganger.api.listening import listener_url, open_listener
@@ -96,32 +96,6 @@ def serve_saved_cluster(cluster: Cluster, endpoint: Endpoint) -> None:
         cluster.write_log()
     store, name = cluster.log.store, cluster.log.stream
     _run_server(Clusters(store, name, clock=lambda: cluster.clock, work=False, saved=cluster), endpoint)
-
-
-def open_application(store_url: str, cluster_name: str, options: AccessOptions) -> Application:
-    """Open a store and start its workers, for another ASGI server. The end of the lifespan closes them.
-
-    Raises the errors of `access_policy_from_options` and of `serve`.
-    """
-    read_only = options.read_only
-    with ExitStack() as opening:
-        policy = opening.enter_context(access_policy_from_options(options, cluster_name))
-        store = open_store(store_url, create=not read_only, read_only=read_only)
-        opening.callback(store.close)
-        clusters = Clusters(store, cluster_name, clock=SystemClock, work=not read_only)
-        opening.callback(clusters.close)
-        if not read_only:
-            opening.enter_context(fill_caches_in_background(store))
-        app = create_app(clusters, options.allowed_hosts, policy)
-        resources = opening.pop_all()
-
-    @asynccontextmanager
-    async def close_at_shutdown(_: Application) -> AsyncIterator[None]:
-        with resources:
-            yield
-
-    app.router.lifespan_context = close_at_shutdown
-    return app
 
 
 def _run_server(
