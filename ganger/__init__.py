@@ -9,6 +9,9 @@ docs/architecture.md has the table of the folders. To read the code, start with 
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    __version__: str
+
+    from ganger.asgi import create_app as create_app
     from ganger.audit.rejection_items import RejectionCounts as RejectionCounts
     from ganger.audit.rejection_items import RejectionPage as RejectionPage
     from ganger.audit.story.items import StoryPage as StoryPage
@@ -16,9 +19,12 @@ if TYPE_CHECKING:
     from ganger.domain.describing.effects import GroupQuorum as GroupQuorum
     from ganger.domain.describing.queue_listing import QueuedEntity as QueuedEntity
     from ganger.domain.errors import GangerError as GangerError
+    from ganger.domain.log.events import Event as Event
     from ganger.domain.scheduling.cycle import decide as decide
     from ganger.domain.state.reducer import apply as apply
     from ganger.domain.state.reducer import fold as fold
+    from ganger.domain.state.snapshots.codec import decode_state as decode_state
+    from ganger.domain.state.snapshots.codec import encode_state as encode_state
     from ganger.domain.state.state import State as State
     from ganger.history.log_pages import LogPage as LogPage
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
@@ -35,6 +41,7 @@ if TYPE_CHECKING:
 
 _MODULES = {
     "Changes": "ganger.changes.items",
+    "Event": "ganger.domain.log.events",
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
     "GroupQuorum": "ganger.domain.describing.effects",
@@ -51,7 +58,10 @@ _MODULES = {
     "StoryPage": "ganger.audit.story.items",
     "WhatIf": "ganger.whatif.answer",
     "apply": "ganger.domain.state.reducer",
+    "create_app": "ganger.asgi",
     "decide": "ganger.domain.scheduling.cycle",
+    "decode_state": "ganger.domain.state.snapshots.codec",
+    "encode_state": "ganger.domain.state.snapshots.codec",
     "fold": "ganger.domain.state.reducer",
     "open": "ganger.library.opening",
     "queue_of": "ganger.library.state_views",
@@ -59,14 +69,42 @@ _MODULES = {
     "read_events": "ganger.library.opening",
 }
 
+_PUBLIC_SUBMODULES = ("asgi", "testing")
+
+_HINTS = {
+    ("GangScheduler", "Scheduler"): (
+        "ganger.decide(state, now) makes one decision, and ganger.testing.MemoryCluster runs the scheduler"
+    ),
+    ("Cluster", "MemoryCluster"): (
+        "ganger.testing.MemoryCluster is a cluster in memory, and ganger.open(SOURCE) opens an existing one"
+    ),
+    ("Client", "EventLog", "EventStore", "Store", "connect", "load", "open_store"): (
+        "ganger.open(SOURCE) opens a store, a file or a running cluster"
+    ),
+    (
+        "Reducer",
+        "reduce",
+        "reducer",
+    ): "the reducer is ganger.fold(state, events), or ganger.apply(state, event)",
+}
+"""What to use in place of names that are often guessed."""
+
 if not TYPE_CHECKING:  # else a type checker would accept any name
+    __all__ = list(_MODULES)
 
     def __getattr__(name: str) -> object:
-        if name not in _MODULES:
-            raise AttributeError(f"module 'ganger' has no attribute {name!r}")
         from importlib import import_module
 
-        return getattr(import_module(_MODULES[name]), name)
+        if name in _MODULES:
+            return getattr(import_module(_MODULES[name]), name)
+        if name in _PUBLIC_SUBMODULES:
+            return import_module(f"ganger.{name}")
+        if name == "__version__":
+            return import_module("ganger.domain.log.scheduler_version").VERSION
+        for guesses, hint in _HINTS.items():
+            if name in guesses:  # `from ganger import …` would drop the text of an AttributeError
+                raise ImportError(f"ganger has no {name!r}: {hint}")
+        raise AttributeError(f"module 'ganger' has no attribute {name!r}")
 
     def __dir__() -> list[str]:
-        return sorted({*globals(), *_MODULES})
+        return sorted({*globals(), *_MODULES, "__version__"})

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from ganger.testing.lines import lines_of as lines_of
     from ganger.testing.machine import ClusterMachine as ClusterMachine
     from ganger.testing.manifests import Manifest as Manifest
+    from ganger.testing.manifests import composite as composite
     from ganger.testing.manifests import configuration as configuration
     from ganger.testing.manifests import group as group
     from ganger.testing.manifests import node as node
@@ -62,6 +63,7 @@ _MODULES = {
     "assert_same_answers": "plugins",
     "budgets": "strategies",
     "clusters": "strategies",
+    "composite": "manifests",
     "configuration": "manifests",
     "configurations": "profiles",
     "contests": "strategies",
@@ -80,6 +82,14 @@ _MODULES = {
     "trees": "strategies",
 }
 
+_RIGHT_NAMES = {
+    "composite_pod_group": "composite",
+    "gang": "group",
+    "pod_group": "group",
+    "podgroup": "group",
+}
+"""The builders, by the names that are often guessed for them."""
+
 if not TYPE_CHECKING:  # else a type checker would accept any name
     __all__ = list(_MODULES)
 
@@ -88,6 +98,8 @@ if not TYPE_CHECKING:  # else a type checker would accept any name
             return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
         if name in _MODULES.values():
             return import_module(f"{__name__}.{name}")
+        if name in _RIGHT_NAMES:  # `from … import` would drop the text of an AttributeError
+            raise ImportError(f"{__name__} has no {name!r}: use {__name__}.{_RIGHT_NAMES[name]}")
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__() -> list[str]:

@@ -9,6 +9,7 @@ from ganger.domain.kube.kinds import Kind, kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event
 from ganger.library.cluster_questions import ClusterQuestions
+from ganger.testing.arguments import as_flat_list, with_namespace
 from ganger.testing.manifests import Manifest
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.clocks import VirtualClock
@@ -33,9 +34,13 @@ class MachineCluster(Cluster, ClusterQuestions):
         """Return the cluster's time, in microseconds since 1970."""
         return self.clock.now()
 
+    def apply(self, manifests: Manifest | Sequence[Manifest], **options: Any) -> list[RequestOutcome]:
+        """Create or update objects as `MemoryCluster.apply` does. `options` are those of any Cluster."""
+        return super().apply(as_flat_list(manifests), **options)
+
     def stored(self, kind: str, key: str) -> Manifest | None:
         """Return the object's manifest; None if it does not exist."""
-        manifest = self.new_batch().get(kind, key)
+        manifest = self.new_batch().get(kind, with_namespace(kind, key))
         return None if manifest is None else dict(manifest)
 
     @overload
@@ -59,7 +64,7 @@ class MachineCluster(Cluster, ClusterQuestions):
         return super().delete(*arguments, **options)
 
     def _delete_object(self, kind: str, key: str, *, grace: int | None = None) -> RequestOutcome:
-        (outcome,) = super().delete([(kind_named(kind), key)], grace=grace)
+        (outcome,) = super().delete([(kind_named(kind), with_namespace(kind, key))], grace=grace)
         return outcome
 
     def wait(self, seconds: int) -> Self:

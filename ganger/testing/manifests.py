@@ -141,22 +141,36 @@ def node(
 
 
 @_checks_arguments(PodGroupSpec, _OWN_GROUP_FIELDS)
-def group(name: str, min_count: int | None = None, *, namespace: str = "default", **spec: Any) -> Manifest:
-    """A PodGroup: a gang with `min_count`, or the basic policy if that is None."""
+def group(
+    name: str,
+    min_count: int | None = None,
+    *,
+    parent: str | None = None,
+    namespace: str = "default",
+    **spec: Any,
+) -> Manifest:
+    """A PodGroup: a gang with `min_count`, or the basic policy if that is None. `parent` is its composite."""
+    above = {} if parent is None else _parent_fields(parent)
     policy: Manifest = {"basic": {}} if min_count is None else {"gang": {"minCount": min_count}}
     return {
         "apiVersion": "scheduling.k8s.io/v1beta1",
         "kind": "PodGroup",
         "metadata": {"name": name, "namespace": namespace},
-        "spec": {"schedulingPolicy": policy, **spec},
+        "spec": {"schedulingPolicy": policy, **above, **spec},
     }
 
 
 @_checks_arguments(CompositePodGroupSpec, _OWN_GROUP_FIELDS)
 def composite(
-    name: str, min_groups: int | None = None, *, namespace: str = "default", **spec: Any
+    name: str,
+    min_groups: int | None = None,
+    *,
+    parent: str | None = None,
+    namespace: str = "default",
+    **spec: Any,
 ) -> Manifest:
     """A CompositePodGroup: a gang with `min_groups`, or the basic policy if that is None."""
+    above = {} if parent is None else {"parentCompositePodGroupName": parent}
     policy: Manifest = {"basic": {}} if min_groups is None else {"gang": {"minGroupCount": min_groups}}
     return {
         "apiVersion": "scheduling.k8s.io/v1alpha3",
@@ -165,6 +179,7 @@ def composite(
         "spec": {
             "schedulingPolicy": policy,
             "workloadRef": {"workloadName": "job", "templateName": name},
+            **above,
             **spec,
         },
     }
@@ -187,10 +202,9 @@ def group_with_pods(
     **spec: Any,
 ) -> list[Manifest]:
     """A PodGroup with the Pods `name-0`, `name-1`, …, one for each number of cores in `cpus`."""
-    above = {} if parent is None else _parent_fields(parent)
     pod_fields: Manifest = {"namespace": namespace, **(pods or {})}
     return [
-        group(name, min_count, namespace=namespace, **above, **spec),
+        group(name, min_count, parent=parent, namespace=namespace, **spec),
         *(
             pod(f"{name}-{number}", cpu=cpu * 1000, group=name, **pod_fields)
             for number, cpu in enumerate(cpus)
@@ -203,7 +217,7 @@ def child_composite(
     name: str, min_groups: int | None, *, parent: str, namespace: str = "default", **spec: Any
 ) -> Manifest:
     """A CompositePodGroup below the one named `parent`."""
-    return composite(name, min_groups, namespace=namespace, parentCompositePodGroupName=parent, **spec)
+    return composite(name, min_groups, parent=parent, namespace=namespace, **spec)
 
 
 def _parent_fields(parent: str) -> Manifest:

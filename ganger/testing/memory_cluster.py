@@ -17,6 +17,7 @@ from ganger.domain.state.pre_bind import binding_outcome_events
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
+from ganger.testing.arguments import as_flat_list, with_namespace
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker import kubelet, podgc
@@ -55,20 +56,20 @@ class MemoryCluster(MemoryLog):
 
     def stored(self, kind: str, key: str) -> Manifest | None:
         """Return the object's manifest; None if it does not exist."""
-        record = record_of(self.state, kind, key)
+        record = record_of(self.state, kind, with_namespace(kind, key))
         return None if record is None else as_admission_object(record, self.manifest_at(record.manifest))
 
     def apply(self, manifests: Sequence[Manifest]) -> list[RequestOutcome]:
         """Create or update objects as one batch. Raises a Refused, and changes nothing, if one is refused."""
         batch = self._new_batch()
-        outcomes = [batch.apply(manifest, namespace=None) for manifest in manifests]
+        outcomes = [batch.apply(manifest, namespace=None) for manifest in as_flat_list(manifests)]
         self._append_as(USER, batch.payloads)
         return outcomes
 
     def delete(self, kind: str, key: str, *, grace: int | None = None) -> RequestOutcome:
         """Delete an object as a user does."""
         batch = self._new_batch()
-        outcome = batch.delete(kind_named(kind), key, grace=grace)
+        outcome = batch.delete(kind_named(kind), with_namespace(kind, key), grace=grace)
         self._append_as(USER, batch.payloads)
         return outcome
 
