@@ -5,6 +5,7 @@ also checks that the log folds to the running State, and that each decision is t
 also in other processes. Copy this file, and add rules, invariants and a `configuration` of your own.
 """
 
+import sys
 from contextlib import closing
 from tempfile import TemporaryDirectory
 
@@ -25,9 +26,20 @@ SETTINGS = settings(
     suppress_health_check=list(HealthCheck),
 )
 
+
+class ReportingMachine(ClusterMachine):
+    """Prints a line to standard error after each run."""
+
+    def teardown(self) -> None:
+        super().teardown()  # it checks the whole log, also in other processes
+        number = len(stream_names(self.store))
+        print(f"cluster {number}: {self.cluster.state.position} events", file=sys.stderr)
+
+
 if __name__ == "__main__":
+    print(f"Testing about {SETTINGS.max_examples} random clusters; a minute or two", file=sys.stderr)
     with TemporaryDirectory() as folder, closing(open_store(f"{folder}/test.db", create=True)) as store:
         with Processes(("1", "random")) as processes:
-            run_state_machine_as_test(lambda: ClusterMachine(store, processes=processes), settings=SETTINGS)
+            run_state_machine_as_test(lambda: ReportingMachine(store, processes=processes), settings=SETTINGS)
         events = [EventLog(store, name).head().position for name in stream_names(store)]
     print(f"passed: {len(events)} clusters, {sum(events)} events")

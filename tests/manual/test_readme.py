@@ -19,7 +19,7 @@ from support.commands.forking import search_path
 from support.commands.walkthrough import python_blocks
 from support.paths import REPO
 from support.suite.golden import GoldenBlock
-from support.suite.rounds import SIZE, rounds
+from support.suite.rounds import rounds
 
 README = REPO / "README.md"
 TEXT = README.read_text(encoding="utf-8")
@@ -95,16 +95,33 @@ def test_readme_ui_command_serves_its_file(tmp_path: Path, venv: Path) -> None:
 
 @pytest.mark.slow
 def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path) -> None:
-    """`venv` stands in for the one that SET_UP installs. CI runs the script with fewer examples."""
-    (test,) = STATEFUL.splitlines()
-    if SIZE != "full":
-        script = (REPO / "examples/any_order.py").read_text()
-        (tmp_path / "few.py").write_text(re.sub(r"max_examples=\d+", "max_examples=1", script))
-        test = test.replace("examples/any_order.py", "few.py")
+    """`venv` stands in for the one that SET_UP installs."""
+    (command,) = STATEFUL.splitlines()
+    script = command.split()[-1]
+    (tmp_path / script).parent.mkdir()
+    _copy_machine(REPO / script, tmp_path / script)
 
-    done = run(test, tmp_path, venv)
+    done = run(command, tmp_path, venv)
 
-    assert re.fullmatch(r"passed: \d+ clusters, [1-9]\d* events\n", done.stdout), done.stderr
+    assert re.search(r"Ran 1 test .*\n\nOK\n", done.stderr), done.stderr
+
+
+@pytest.mark.slow
+def test_readme_thorough_stateful_test_shows_its_progress_and_passes(tmp_path: Path, venv: Path) -> None:
+    (script,) = re.findall(r"`python (examples/\S+)`", TEXT)
+    _copy_machine(REPO / script, tmp_path / "machine.py")
+
+    done = run("python machine.py", tmp_path, venv)
+
+    passed = re.fullmatch(r"passed: (\d+) clusters, [1-9]\d* events\n", done.stdout)
+    assert passed, done.stderr
+    assert len(re.findall(r"(?m)^cluster \d+: \d+ events$", done.stderr)) == int(passed[1])
+
+
+def _copy_machine(source: Path, target: Path) -> None:
+    """Copy a state machine's file. Only the full size keeps its number of examples."""
+    text = source.read_text()
+    target.write_text(rounds(re.sub(r"max_examples=\d+", "max_examples=1", text), full=text))
 
 
 @pytest.mark.slow

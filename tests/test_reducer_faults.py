@@ -1,0 +1,80 @@
+"""The machine of `test_reducer_determinism.py` finds planted faults, and its runs bind and reject gangs."""
+
+import time
+
+import pytest
+from hypothesis import Phase, settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from ganger.domain.log import events as ev
+from ganger.domain.state.reducer import REDUCERS
+from test_reducer_determinism import ReducerMachine
+
+SETTINGS = settings(
+    ReducerMachine.TestCase.settings,
+    derandomize=True,
+    database=None,
+    phases=[Phase.generate],
+    report_multiple_bugs=False,
+)
+REAL = dict(REDUCERS)
+
+
+def read_the_clock(state, added, position, at):
+    """Give a new Pod the time of the fold, and not that of its event."""
+    REAL[ev.PodAdded](state, added, position, at)
+    state.pods[added.key].created_us = time.monotonic_ns()
+
+
+def remember_what_no_snapshot_has(state, attempt, position, at):
+    """Lengthen the backoff by a count that a restored State begins anew."""
+    REAL[ev.GroupAttempted](state, attempt, position, at)
+    state.attempts_so_far = getattr(state, "attempts_so_far", 0) + 1
+    entity = state.queue.entities[attempt.entity]
+    entity.due_us += state.attempts_so_far
+    state.queue.put(entity)
+
+
+def forget_the_queue(state, deleted, position, at):
+    """Delete a Pod, and leave its gang's entry in the queue as it was."""
+    state.remove_pod(state.pods[deleted.key])
+    del state.pods[deleted.key]
+
+
+def ignore_the_event(state, payload, position, at):
+    """Keep a group's old minCount."""
+
+
+@pytest.mark.parametrize(
+    ("event_type", "faulty_reducer", "invariant"),
+    [
+        (ev.PodAdded, read_the_clock, "folding_again_gives_the_same_bytes"),
+        (ev.GroupAttempted, remember_what_no_snapshot_has, "folding_again_gives_the_same_bytes"),
+        (ev.PodDeleted, forget_the_queue, "the_queue_equals_the_model"),
+        (ev.PodGroupUpdated, ignore_the_event, "quorums_equal_the_model"),
+    ],
+    ids=["clock", "state outside the snapshot", "stale queue", "stale quorum"],
+)
+def test_an_invariant_finds_the_planted_fault(event_type, faulty_reducer, invariant, monkeypatch):
+    monkeypatch.setitem(REDUCERS, event_type, faulty_reducer)
+
+    with pytest.raises(AssertionError) as raised:
+        run_state_machine_as_test(ReducerMachine, settings=SETTINGS)
+
+    assert raised.traceback[-1].name == invariant
+
+
+def test_most_runs_both_bind_and_reject_a_gang():
+    outcomes_of_runs = []
+
+    class Counting(ReducerMachine):
+        def teardown(self):
+            payloads = [event.payload for event in self.cluster.events]
+            outcomes_of_runs.append(
+                {each.outcome for each in payloads if isinstance(each, ev.GroupAttempted)}
+            )
+
+    run_state_machine_as_test(Counting, settings=settings(SETTINGS, max_examples=20, stateful_step_count=5))
+
+    with_both = [each for each in outcomes_of_runs if each >= {"scheduled", "unschedulable"}]
+    assert len(with_both) > len(outcomes_of_runs) / 2
