@@ -58,10 +58,12 @@ def ignore_the_event(state, payload, position, at):
 def test_an_invariant_finds_the_planted_fault(event_type, faulty_reducer, invariant, monkeypatch):
     monkeypatch.setitem(REDUCERS, event_type, faulty_reducer)
 
-    with pytest.raises(AssertionError) as raised:
+    with pytest.raises(
+        (AssertionError, ValueError)
+    ) as raised:  # `queue_of` cannot list an entry without Pods
         run_state_machine_as_test(ReducerMachine, settings=SETTINGS)
 
-    assert raised.traceback[-1].name == invariant
+    assert invariant in [frame.name for frame in raised.traceback]
 
 
 def test_most_runs_both_bind_and_reject_a_gang():
