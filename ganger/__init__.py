@@ -3,6 +3,9 @@
     with ganger.open("incident.jsonl.zst") as cluster:
         print(cluster.why("job/train", namespace="lab", at=15).verdict)
 
+`fold` is the reducer, and `decide` the scheduler. `ganger.testing.MemoryCluster` runs both in memory, and
+`create_app` returns the HTTP API.
+
 Each name is imported when it is first used, since every `ganger` command imports this module.
 docs/architecture.md has the table of the folders. To read the code, start with `why/question.py`.
 """
@@ -71,24 +74,6 @@ _MODULES = {
 
 _PUBLIC_SUBMODULES = ("asgi", "testing")
 
-_HINTS = {
-    ("GangScheduler", "Scheduler"): (
-        "ganger.decide(state, now) makes one decision, and ganger.testing.MemoryCluster runs the scheduler"
-    ),
-    ("Cluster", "MemoryCluster"): (
-        "ganger.testing.MemoryCluster is a cluster in memory, and ganger.open(SOURCE) opens an existing one"
-    ),
-    ("Client", "EventLog", "EventStore", "Store", "connect", "load", "open_store"): (
-        "ganger.open(SOURCE) opens a store, a file or a running cluster"
-    ),
-    (
-        "Reducer",
-        "reduce",
-        "reducer",
-    ): "the reducer is ganger.fold(state, events), or ganger.apply(state, event)",
-}
-"""What to use in place of names that are often guessed."""
-
 if not TYPE_CHECKING:  # else a type checker would accept any name
     __all__ = list(_MODULES)
 
@@ -101,9 +86,6 @@ if not TYPE_CHECKING:  # else a type checker would accept any name
             return import_module(f"ganger.{name}")
         if name == "__version__":
             return import_module("ganger.domain.log.scheduler_version").VERSION
-        for guesses, hint in _HINTS.items():
-            if name in guesses:  # `from ganger import …` would drop the text of an AttributeError
-                raise ImportError(f"ganger has no {name!r}: {hint}")
         raise AttributeError(f"module 'ganger' has no attribute {name!r}")
 
     def __dir__() -> list[str]:

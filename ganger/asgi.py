@@ -3,7 +3,6 @@
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -90,14 +89,3 @@ def _read_flag(variable: str) -> bool:
     if value not in ("true", "false"):
         raise BadServerOptions(f'{variable}: Invalid value: "{value}": must be true or false')
     return value == "true"
-
-
-if not TYPE_CHECKING:  # else a type checker would accept any name
-
-    def __getattr__(name: str) -> object:
-        if name in ("app", "application"):  # uvicorn and `from … import` drop the text of an AttributeError
-            raise ImportError(
-                f"ganger.asgi has no {name!r}: call create_app(store=PATH), "
-                "or run `uvicorn --factory ganger.asgi:create_app`"
-            )
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

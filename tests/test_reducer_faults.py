@@ -58,9 +58,8 @@ def ignore_the_event(state, payload, position, at):
 def test_an_invariant_finds_the_planted_fault(event_type, faulty_reducer, invariant, monkeypatch):
     monkeypatch.setitem(REDUCERS, event_type, faulty_reducer)
 
-    with pytest.raises(
-        (AssertionError, ValueError)
-    ) as raised:  # `queue_of` cannot list an entry without Pods
+    # `queue_of` raises a ValueError for an entry without Pods.
+    with pytest.raises((AssertionError, ValueError)) as raised:
         run_state_machine_as_test(ReducerMachine, settings=SETTINGS)
 
     assert invariant in [frame.name for frame in raised.traceback]

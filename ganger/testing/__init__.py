@@ -82,14 +82,6 @@ _MODULES = {
     "trees": "strategies",
 }
 
-_RIGHT_NAMES = {
-    "composite_pod_group": "composite",
-    "gang": "group",
-    "pod_group": "group",
-    "podgroup": "group",
-}
-"""The builders, by the names that are often guessed for them."""
-
 if not TYPE_CHECKING:  # else a type checker would accept any name
     __all__ = list(_MODULES)
 
@@ -98,8 +90,6 @@ if not TYPE_CHECKING:  # else a type checker would accept any name
             return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
         if name in _MODULES.values():
             return import_module(f"{__name__}.{name}")
-        if name in _RIGHT_NAMES:  # `from … import` would drop the text of an AttributeError
-            raise ImportError(f"{__name__} has no {name!r}: use {__name__}.{_RIGHT_NAMES[name]}")
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__() -> list[str]:

@@ -34,26 +34,6 @@ def test_the_public_modules_need_no_import_of_their_own():
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "Node\n"
 
 
-@pytest.mark.parametrize(
-    ("guess", "right_name"),
-    [
-        ("from ganger import Scheduler", "ganger.decide"),
-        ("from ganger import Cluster", "ganger.testing.MemoryCluster"),
-        ("from ganger import MemoryCluster", "ganger.testing.MemoryCluster"),
-        ("from ganger import Client", "ganger.open"),
-        ("from ganger import EventStore", "ganger.open"),
-        ("from ganger import reducer", "ganger.fold"),
-        ("import ganger; ganger.load", "ganger.open"),
-        ("from ganger.asgi import app", "ganger.asgi:create_app"),
-        ("from ganger.api import create_app", "ganger.asgi.create_app"),
-        ("from ganger.testing import pod_group", "ganger.testing.group"),
-    ],
-)
-def test_a_wrong_name_fails_with_the_right_name(guess, right_name):
-    with pytest.raises(ImportError, match=right_name):
-        exec(guess, {})
-
-
 def test_a_tree_is_built_with_parents():
     cluster = MemoryCluster(
         node("n"),
