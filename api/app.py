@@ -16,6 +16,7 @@ from ganger.api.cross_site import CrossSiteGuard
 from ganger.api.docs_page import router as docs_page
 from ganger.api.errors import add_error_handlers
 from ganger.api.kubernetes.fast_path import FastPath
+from ganger.api.kubernetes.object_schemas import object_schemas
 from ganger.api.pages import routes as pages
 from ganger.api.routers import (
     attempts,
@@ -68,7 +69,7 @@ class Application(FastAPI):
         """The OpenAPI document."""
         if self.openapi_schema is None:
             document = super().openapi()
-            schemas = document["components"]["schemas"] = response_schemas()
+            schemas = document["components"]["schemas"] = response_schemas() | object_schemas()
             document["components"]["securitySchemes"] = {"token": _TOKEN_SCHEME}
             document["security"] = [{"token": []}, {}]  # the empty alternative: a server without `--auth`
             for operations in document["paths"].values():

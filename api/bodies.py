@@ -81,8 +81,10 @@ async def read_manifest(request: Request, kind: Kind, api_version: str) -> dict[
 def ensure_type_meta(manifest: dict[str, Any], kind: Kind, api_version: str) -> None:
     """Fill in a manifest's missing apiVersion and kind. Raises BadRequest if they differ from the URL's."""
     for field, expected in (("apiVersion", api_version), ("kind", kind.name)):
-        found = manifest.setdefault(field, expected)
-        if found != expected:
+        found = manifest.get(field)
+        if found is None:  # as in all other fields, null is as absent
+            manifest[field] = expected
+        elif found != expected:
             raise bad_value_error(field, found, f"this path is for {api_version} {kind.name}")
 
 

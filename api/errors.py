@@ -12,6 +12,7 @@ from starlette.exceptions import HTTPException
 from starlette.types import Scope
 
 from ganger.api.access import CLUSTER_KEY
+from ganger.api.kubernetes.resource import served_versions_of
 from ganger.api.nearest_route import API_ROOT, find_nearest_route
 from ganger.api.replies import json_reply
 from ganger.domain.errors import BadRequest, GangerError, NotFound, Refused
@@ -131,9 +132,9 @@ def unmatched_request_error(scope: Scope) -> NotFound:
 def _served_versions_hint(group: str, version: str, plural: str | None) -> str | None:
     """Name the versions of a resource, or of its whole group; None if it is unknown or has `version`."""
     kinds = [kind for kind in KINDS if kind.group == group and plural in (None, kind.plural)]
-    if not kinds or any(version in kind.versions for kind in kinds):
+    if not kinds or any(version in served_versions_of(kind) for kind in kinds):
         return None
-    served = ", ".join(f"{kind.plural} in {' and '.join(kind.versions)}" for kind in kinds)
+    served = ", ".join(f"{kind.plural} in {' and '.join(served_versions_of(kind))}" for kind in kinds)
     hint = f"of {group}, it serves {served}"
     if any(version in kind.converted for kind in kinds):
         hint += f"; `ganger apply -f FILE` converts objects of {version}"

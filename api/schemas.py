@@ -56,6 +56,9 @@ Schema = dict[str, Any]
 EVENT: Final = Envelope.__name__
 """The name of the union of all events."""
 
+_DEPRECATED: Final = "Deprecated:"
+"""Begins the docstring of a field that only remains for old programs."""
+
 _SHARED: Final = "EnvelopeFields"
 _HIDDEN: Final = "HiddenPayload"
 _HIDDEN_SCHEMA: Final = {
@@ -79,7 +82,10 @@ def described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
             continue
         for field in part.fields:
             if field.name in texts:
-                schema["properties"][field.encode_name]["description"] = texts[field.name]
+                described = schema["properties"][field.encode_name]
+                described["description"] = texts[field.name]
+                if texts[field.name].startswith(_DEPRECATED):
+                    described["deprecated"] = True
     return schemas
 
 
@@ -352,11 +358,11 @@ def mark_defaults_as_required(schema: dict[str, Any]) -> dict[str, Any]:
     return sent
 
 
-def schema_ref(answer: type | UnionType) -> dict[str, Any]:
-    """Return a `$ref` to the schema of `answer`; for a union, an `anyOf` of them."""
+def schema_ref(answer: type | UnionType | str) -> dict[str, Any]:
+    """Return a `$ref` to the schema of a class or with a name; for a union, an `anyOf` of them."""
     if isinstance(answer, UnionType):
         return {"anyOf": [schema_ref(each) for each in get_args(answer)]}
-    return {"$ref": REFERENCE.format(name=answer.__name__)}
+    return {"$ref": REFERENCE.format(name=answer if isinstance(answer, str) else answer.__name__)}
 
 
 def request_body_schema(model: type[BaseModel]) -> dict[str, Any]:
@@ -365,7 +371,7 @@ def request_body_schema(model: type[BaseModel]) -> dict[str, Any]:
 
 
 def openapi_responses(
-    answer: type | UnionType, *refusals: int, code: int = 200, texts: Iterable[str] = ()
+    answer: type | UnionType | str, *refusals: int, code: int = 200, texts: Iterable[str] = ()
 ) -> dict[int | str, dict[str, Any]]:
     """Build a route's OpenAPI `responses`: the schema of `answer`, and a Status for each error code.
 

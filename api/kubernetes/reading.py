@@ -103,7 +103,7 @@ def get_object(
             shown = cluster.get_object(kind, key, now=present_time(cluster))
     if shown is None:
         raise not_found_error(kind, name)
-    return resource.with_type_meta(shown)
+    return resource.from_stored(shown)
 
 
 def read_list_page(
@@ -164,7 +164,7 @@ def page_to_list_body(page: ListPage, resource: Resource) -> dict[str, Any]:
         "kind": f"{resource.kind.name}List",
         "apiVersion": resource.api_version,
         "metadata": _list_metadata(page),
-        "items": [resource.with_type_meta(manifest) for manifest in page.items],
+        "items": [resource.from_stored(manifest) for manifest in page.items],
     }
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from ganger.domain.kube.alpha_groups import alpha_versions_of, from_stored_version
 from ganger.domain.kube.kinds import (
     DEVICE_TAINT_RULE,
     EVENT,
@@ -35,7 +36,8 @@ class Resource:
     """A kind in one API version.
 
     `everywhere` is the path of the list of all namespaces, `collection` that of one namespace; they are the
-    same for a cluster-wide kind. `verbs` are the Kubernetes verbs that it supports.
+    same for a cluster-wide kind. `verbs` are the Kubernetes verbs that it supports. `is_converted` is true
+    for an alpha version, whose fields differ from the stored ones.
     """
 
     def __init__(self, kind: Kind, version: str, *, verbs: tuple[str, ...] = _ALL_VERBS) -> None:
@@ -50,16 +52,28 @@ class Resource:
             self.collection = f"{self.root}/namespaces/{{namespace}}/{kind.plural}"
         self.item = f"{self.collection}/{{name}}"
         self.has_status = kind in _WITH_STATUS
+        self.is_converted = version in kind.converted
+
+    def from_stored(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
+        """Return an object of the cluster as this version shows it."""
+        if self.is_converted:
+            manifest = from_stored_version(self.kind, self.version, manifest)
+        return self.with_type_meta(manifest)
 
     def with_type_meta(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
         return {**manifest, "kind": self.kind.name, "apiVersion": self.api_version}
+
+
+def served_versions_of(kind: Kind) -> tuple[str, ...]:
+    """Return the versions in which `kind` has paths, the stored version first."""
+    return (*kind.versions, *alpha_versions_of(kind))
 
 
 def stored_resources() -> Iterator[Resource]:
     """All kinds of stored objects, in all their versions."""
     for kind in KINDS:
         verbs = tuple(verb for verb in _ALL_VERBS if kind is not NAMESPACE or verb != "deletecollection")
-        for version in kind.versions:
+        for version in served_versions_of(kind):
             yield Resource(kind, version, verbs=verbs)
 
 

@@ -12,6 +12,7 @@ from fastapi.responses import Response
 from ganger.api.kubernetes.reading import StateAndTime
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.replies import json_reply
+from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import Kind
 from ganger.history.times.present import present_time
 from ganger.tables.printer_columns import Header, build_table
@@ -62,8 +63,9 @@ class TableFormat:
     def _build_table(
         self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: StateAndTime
     ) -> dict[str, Any]:
-        facts = _state_values_for_columns(cluster, resource.kind, objects, view)
-        table = build_table(resource.kind.name, objects, facts)
+        stored = [to_stored_version(resource.kind, resource.version, each) for each in objects]
+        facts = _state_values_for_columns(cluster, resource.kind, stored, view)
+        table = build_table(resource.kind.name, stored, facts)
         return {
             "kind": "Table",
             "apiVersion": _META,

@@ -15,6 +15,7 @@ from ganger.domain.admission.admit import UNKNOWN_FIELD
 from ganger.domain.admission.api_types.structs import decode, unknown_field_paths
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest, Invalid, Refused
+from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.worker.batch import RequestOutcome
 
 MODES = ("Ignore", "Strict", "Warn")
@@ -39,7 +40,8 @@ class FieldValidation:
             return
         kind, rules = self.resource.kind, RULES[self.resource.kind.name]
         there = () if before is None else unknown_field_paths(rules.decode_stored_object(before))
-        made = decode(rules.model, kind, self.resource.version, manifest)
+        version = self.resource.version
+        made = decode(rules.model, kind, version, to_stored_version(kind, version, manifest))
         new = sorted(set(unknown_field_paths(made)).difference(there))
         if new:
             raise self._strict_decoding_error(new)

@@ -221,9 +221,7 @@ def _selected_changes(changes: Iterable[ObjectVersions], selection: Selection) -
 
 def encode_watch_events(changes: Sequence[ObjectChange], wanted: Watch) -> bytes:
     """Encode each change as a line of JSON."""
-    objects: Sequence[Mapping[str, Any]] = [
-        wanted.resource.with_type_meta(manifest) for _, manifest in changes
-    ]
+    objects: Sequence[Mapping[str, Any]] = [wanted.resource.from_stored(manifest) for _, manifest in changes]
     if wanted.form is not None:
         objects = wanted.form(objects)
     return b"".join(_encode_event(kind, shown) for (kind, _), shown in zip(changes, objects, strict=True))

@@ -297,7 +297,7 @@ async def _submit_request(
 
 def _object_response(resource: Resource, answer: RequestReply, code: int = 200) -> Response:
     assert answer.shown is not None
-    return json_reply(resource.with_type_meta(answer.shown), code=code, warnings=answer.outcome.warnings)
+    return json_reply(resource.from_stored(answer.shown), code=code, warnings=answer.outcome.warnings)
 
 
 def _format_object_reference(resource: Resource, namespace: str | None, name: str | None) -> str | None:
@@ -330,7 +330,7 @@ class ReplaceRequest:
             raise not_found_error(kind, self._name)
         if only_if_small and json_size(current.stored) >= SMALL_BODY_BYTES:
             raise _LargeObject
-        changed = self._change(self._resource.with_type_meta(current.shown))
+        changed = self._change(self._resource.from_stored(current.shown))
         if not isinstance(changed, dict):
             raise BadRequest("error decoding patch: the result is not an object")
         ensure_type_meta(changed, kind, self._resource.api_version)

@@ -111,7 +111,7 @@ def _api_groups() -> list[dict[str, Any]]:
 
 
 def _sort_versions_by_stability(versions: Iterable[str]) -> list[str]:
-    stability = ("v1", "v1beta1", "v1alpha3")
+    stability = ("v1", "v1beta1", "v1alpha3", "v1alpha2", "v1alpha1")
     return sorted(versions, key=stability.index)
 
 

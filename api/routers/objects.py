@@ -1,8 +1,7 @@
 """The routes of objects at Kubernetes' paths: create, get, list, watch, replace, patch and delete."""
 
-from collections.abc import Mapping
 from functools import cache, partial
-from typing import Annotated, Any, Final
+from typing import Annotated, Any
 
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
@@ -19,6 +18,7 @@ from ganger.api.concurrency_limits import (
 )
 from ganger.api.kubernetes import writing
 from ganger.api.kubernetes.listing import list_objects
+from ganger.api.kubernetes.object_schemas import list_schema_name, object_request_body, object_schema_name
 from ganger.api.kubernetes.patches import JSON_PATCH, PATCH_TYPES, Change, read_patch
 from ganger.api.kubernetes.reading import (
     GetQuery,
@@ -36,8 +36,7 @@ from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.kubernetes.unknown_fields import MODES, FieldValidation, parse_field_validation
 from ganger.api.kubernetes.watch_start import watch_reply
 from ganger.api.kubernetes.writing import make_put_transform, parse_delete_options
-from ganger.api.schemas import Object, ObjectList, openapi_responses
-from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
+from ganger.api.schemas import Object, openapi_responses
 from ganger.tables.table_facts import table_needs_cluster_state
 
 _SCHEMAS = {JSON_PATCH: {"type": "array", "items": {"type": "object"}}}
@@ -53,25 +52,6 @@ Get = Annotated[GetQuery, Query()]
 List = Annotated[ListQuery, Query()]
 DryRun = Annotated[list[str] | None, Query(alias="dryRun", description=DRY_RUN_HELP)]
 Grace = Annotated[int | None, Query(alias="gracePeriodSeconds", description=GRACE_HELP)]
-
-# The request bodies in the OpenAPI document. Together they are a gang that starts.
-EXAMPLES: Final[Mapping[Kind, dict[str, Any]]] = {
-    NODE: {
-        "metadata": {"name": "gpu-1"},
-        "status": {"allocatable": {"cpu": "32", "memory": "256Gi", "nvidia.com/gpu": "8", "pods": "110"}},
-    },
-    POD_GROUP: {"metadata": {"name": "train"}, "spec": {"schedulingPolicy": {"gang": {"minCount": 2}}}},
-    POD: {
-        "metadata": {"generateName": "train-"},
-        "spec": {
-            "schedulingGroup": {"podGroupName": "train"},
-            "containers": [
-                {"name": "main", "image": "train:1", "resources": {"limits": {"nvidia.com/gpu": "4"}}}
-            ],
-        },
-    },
-}
-"""Without `apiVersion` and `kind`, which each route adds. The Pod is sent twice, and gets two names."""
 
 
 class WriteQuery(BaseModel):
@@ -114,7 +94,7 @@ def _build_router(resource: Resource) -> APIRouter:
 
 
 def _add_list_routes(router: APIRouter, resource: Resource) -> None:
-    documented: dict[str, Any] = {"responses": openapi_responses(ObjectList, *_READ_ERRORS)}
+    documented: dict[str, Any] = {"responses": openapi_responses(list_schema_name(resource), *_READ_ERRORS)}
     plural = resource.kind.plural
 
     @router.get(
@@ -166,7 +146,7 @@ def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str
     @router.get(
         path,
         summary=f"Read {called}",
-        responses=openapi_responses(Object, *_READ_ERRORS),
+        responses=openapi_responses(object_schema_name(resource), *_READ_ERRORS),
         openapi_extra=_openapi_extra(resource),
     )
     def read(request: Request, served: ExistingCluster, name: str, query: Get) -> Response:
@@ -182,8 +162,8 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
         resource.collection,
         status_code=201,
         summary=f"Create a {kind.name}",
-        responses=openapi_responses(Object, *_WRITE_ERRORS, code=201),
-        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES, example=EXAMPLES.get(kind)),
+        responses=openapi_responses(object_schema_name(resource), *_WRITE_ERRORS, code=201),
+        openapi_extra=_openapi_extra(resource, body=object_request_body(resource)),
     )
     async def create(request: Request, served: AnyCluster, options: Options) -> Response:
         manifest = await read_manifest(request, kind, resource.api_version)
@@ -198,8 +178,8 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
     @router.delete(
         resource.item,
         summary=f"Delete a {kind.name}",
-        responses=openapi_responses(Object, *_WRITE_ERRORS),
-        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
+        responses=openapi_responses(Object, *_WRITE_ERRORS),  # the object, or a Status if it is gone
+        openapi_extra=_openapi_extra(resource, body=_untyped_body(MEDIA_TYPES)),
     )
     async def delete(
         request: Request, served: ExistingCluster, name: str, dry_run: DryRun = None, grace: Grace = None
@@ -213,8 +193,8 @@ def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
     @router.delete(
         resource.collection,
         summary=f"Delete {resource.kind.plural}",
-        responses=openapi_responses(ObjectList, *_WRITE_ERRORS),
-        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
+        responses=openapi_responses(list_schema_name(resource), *_WRITE_ERRORS),
+        openapi_extra=_openapi_extra(resource, body=_untyped_body(MEDIA_TYPES)),
     )
     async def clear(request: Request, served: ExistingCluster, query: Clearing) -> Response:
         options = parse_delete_options(await parse_body_object(request), grace=query.grace_period_seconds)
@@ -250,8 +230,8 @@ def _add_put_and_patch_routes(
     @router.put(
         path,
         summary=f"Replace {called}",
-        responses=openapi_responses(Object, *_WRITE_ERRORS),
-        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
+        responses=openapi_responses(object_schema_name(resource), *_WRITE_ERRORS),
+        openapi_extra=_openapi_extra(resource, body=object_request_body(resource)),
     )
     async def replace(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         manifest = await read_manifest(request, kind, resource.api_version)
@@ -262,8 +242,8 @@ def _add_put_and_patch_routes(
     @router.patch(
         path,
         summary=f"Patch {called}",
-        responses=openapi_responses(Object, *_WRITE_ERRORS),
-        openapi_extra=_openapi_extra(resource, body=PATCH_TYPES),
+        responses=openapi_responses(object_schema_name(resource), *_WRITE_ERRORS),
+        openapi_extra=_openapi_extra(resource, body=_untyped_body(PATCH_TYPES)),
     )
     async def patch(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         patch = await read_patch(request, kind)
@@ -281,19 +261,17 @@ def _path_namespace(request: Request) -> str | None:
     return namespace
 
 
-def _openapi_extra(
-    resource: Resource, *, body: tuple[str, ...] = (), example: dict[str, Any] | None = None
-) -> dict[str, Any]:
+def _openapi_extra(resource: Resource, *, body: dict[str, Any] | None = None) -> dict[str, Any]:
     """Return a route's extra OpenAPI entries: the namespace path parameter and the request body."""
     extra: dict[str, Any] = {}
     if resource.kind.namespaced:
         namespace = {"name": "namespace", "in": "path", "required": True, "schema": {"type": "string"}}
         extra["parameters"] = [namespace]
-    if body:
-        shown = {} if example is None else {"example": resource.with_type_meta(example)}
-        content = {
-            media_type: {"schema": _SCHEMAS.get(media_type, {"type": "object"}), **shown}
-            for media_type in body
-        }
-        extra["requestBody"] = {"content": content}
+    if body is not None:
+        extra["requestBody"] = body
     return extra
+
+
+def _untyped_body(media_types: tuple[str, ...]) -> dict[str, Any]:
+    """Describe a body that is no whole object, such as a patch or DeleteOptions."""
+    return {"content": {each: {"schema": _SCHEMAS.get(each, {"type": "object"})} for each in media_types}}

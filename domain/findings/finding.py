@@ -95,7 +95,7 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     pods: int
     """How many of its Pods on nodes are stopped."""
     gpus: int
-    """`exactGpus`, rounded up."""
+    """Deprecated: read `exactGpus`. This is that number, rounded up."""
     exact_gpus: int | float | None = None
     """How many cards these Pods have together. An older server gives no number."""
     run_seconds: int

@@ -132,5 +132,48 @@ def _convert_disruption_mode(path: str, spec: dict[str, Any]) -> dict[str, Any]:
     return {**spec, "disruptionMode": {_MODES[mode]: {}}}
 
 
+def alpha_versions_of(kind: Kind) -> tuple[str, ...]:
+    """Return the alpha versions that have `kind`, and from which it is converted."""
+    return tuple(version for version in kind.converted if version in ALPHA_VERSIONS)
+
+
+def from_stored_version(kind: Kind, version: str, stored: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Convert the spec of an admitted object back to an alpha `version`.
+
+    Fields that the version lacks stay, so that a client which writes the object back loses nothing.
+    """
+    if "spec" not in stored:
+        return stored
+    spec = stored["spec"]
+    alpha = _alpha_workload_spec(version, spec) if kind is WORKLOAD else _alpha_group_spec(spec)
+    return {**stored, "spec": alpha}
+
+
+def _alpha_workload_spec(version: str, spec: dict[str, Any]) -> dict[str, Any]:
+    if "podGroupTemplates" not in spec:
+        return spec
+    templates = [_with_alpha_disruption_mode(each) for each in spec["podGroupTemplates"]]
+    if version == V1ALPHA2:
+        return {**spec, "podGroupTemplates": templates}
+    groups = [_rename_keys(each, schedulingPolicy="policy") for each in templates]
+    return _rename_keys({**spec, "podGroupTemplates": groups}, podGroupTemplates="podGroups")
+
+
+def _alpha_group_spec(spec: dict[str, Any]) -> dict[str, Any]:
+    match spec:
+        case {"workloadRef": dict(reference), **rest}:
+            named = _rename_keys(reference, templateName="podGroupTemplateName")
+            return _with_alpha_disruption_mode({**rest, "podGroupTemplateRef": {"workload": named}})
+        case _:
+            return _with_alpha_disruption_mode(spec)
+
+
+def _with_alpha_disruption_mode(spec: dict[str, Any]) -> dict[str, Any]:
+    for name, mode in _MODES.items():
+        if mode in spec.get("disruptionMode", ()):
+            return {**spec, "disruptionMode": name}
+    return spec
+
+
 def _rename_keys(fields: Mapping[str, Any], **names: str) -> dict[str, Any]:
     return {names.get(name, name): value for name, value in fields.items()}

@@ -16,7 +16,7 @@ RESOURCE = "resource.k8s.io"
 class Kind(msgspec.Struct, frozen=True, kw_only=True):
     """A Kubernetes resource type, with its API group, versions and names.
 
-    The first of `versions` is the storage version. `converted` are versions that are accepted but not served.
+    The first of `versions` is the storage version. `converted` are other versions that admission accepts.
     `group` is empty for the core API, and `short` has kubectl's short names.
     """
 

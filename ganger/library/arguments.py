@@ -5,8 +5,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from os import PathLike, fspath
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
+from ganger.domain.admission.given_objects import ManifestOrModel, ObjectModel, as_manifest
 from ganger.history.times.written_times import format_in_utc
 from ganger.questions.errors import CannotDo, format_os_error
 from ganger.questions.manifest_files import PastedText
@@ -16,8 +17,8 @@ from ganger.questions.notes import collect_notes, print_logs_as_notes
 StrPath: TypeAlias = str | PathLike[str]
 When: TypeAlias = int | str | datetime | timedelta
 """A position, a text as for `--at`, a time, or an age."""
-ManifestSource: TypeAlias = StrPath | Mapping[str, Any]
-"""A manifest, the path of a file or a folder of manifests, or their text if it has several lines."""
+ManifestSource: TypeAlias = StrPath | ManifestOrModel
+"""A manifest, a model, the path of a file or a folder of manifests, or their text if it has several lines."""
 
 
 @contextmanager
@@ -49,8 +50,8 @@ def as_name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
 
 
 def to_manifest_inputs(given: ManifestSource | Iterable[ManifestSource], name: str) -> list[str | PastedText]:
-    """Convert paths, YAML text or dicts to inputs for `read_manifests`. Dicts are copied."""
-    if isinstance(given, str | PathLike | Mapping):
+    """Convert paths, YAML text, dicts or models to inputs for `read_manifests`. Dicts are copied."""
+    if isinstance(given, str | PathLike | Mapping | ObjectModel):
         return [_to_manifest_input(given, name)]
     return [_to_manifest_input(each, f"{name}[{index}]") for index, each in enumerate(given)]
 
@@ -61,7 +62,7 @@ def _to_manifest_input(source: ManifestSource, name: str) -> str | PastedText:
     if isinstance(source, str | PathLike):
         return fspath(source)
     try:
-        return PastedText(name, json.dumps(dict(source), default=_datetime_to_json))
+        return PastedText(name, json.dumps(as_manifest(source), default=_datetime_to_json))
     except (TypeError, ValueError) as error:
         raise CannotDo(f"{name} must be a manifest of plain data, or a path: {error}") from error
 

@@ -231,8 +231,8 @@ class ClusterQuestions(ABC):
     ) -> WhatIf:
         """Simulate a change on a copy, for `span` or until nothing happens, and return the affected jobs.
 
-        `manifests` are dicts, paths, or YAML text. `add_nodes` maps a node's name to the number of copies to
-        add. The answer is not `complete` if the simulation takes more than `deadline` seconds. With
+        `manifests` are dicts, models, paths, or YAML text. `add_nodes` maps a node's name to the number of
+        copies to add. The answer is not `complete` if the simulation takes more than `deadline` seconds. With
         `dry_run="server"`, the API server checks and completes the manifests, and stores nothing.
         """
         from ganger.questions.requested_changes import (

@@ -131,7 +131,7 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     queue: str | UnsetType | None = UNSET
     """The queue of the job, or None if it has no queue. Only with `by=job`."""
     gpus: int | UnsetType = UNSET
-    """How many GPUs the job requests, rounded up to whole cards. Only with `by=job`."""
+    """Deprecated: read `exactGpus`. This is that number, rounded up. Only with `by=job`."""
     created: str | UnsetType = UNSET
     """When the job was created, in RFC 3339. Only with `by=job`."""
     started: str | UnsetType | None = UNSET

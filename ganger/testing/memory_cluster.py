@@ -7,6 +7,7 @@ from typing import Any, Self
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain.admission.given_objects import ManifestOrModel
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import SCHEDULER, USER
@@ -30,7 +31,7 @@ from ganger.worker.object_views import as_admission_object, record_of
 class MemoryCluster(MemoryLog):
     """An in-memory test cluster with admission, kubelet, controllers and scheduler. Uids count from 1."""
 
-    def __init__(self, *manifests: Manifest) -> None:
+    def __init__(self, *manifests: ManifestOrModel) -> None:
         self._uids = count(1)
         super().__init__()
         self.kubelet = kubelet.Kubelet(self.state)
@@ -59,7 +60,7 @@ class MemoryCluster(MemoryLog):
         record = record_of(self.state, kind, with_namespace(kind, key))
         return None if record is None else as_admission_object(record, self.manifest_at(record.manifest))
 
-    def apply(self, manifests: Sequence[Manifest]) -> list[RequestOutcome]:
+    def apply(self, manifests: Sequence[ManifestOrModel]) -> list[RequestOutcome]:
         """Create or update objects as one batch. Raises a Refused, and changes nothing, if one is refused."""
         batch = self._new_batch()
         outcomes = [batch.apply(manifest, namespace=None) for manifest in as_flat_list(manifests)]

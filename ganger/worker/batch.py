@@ -11,6 +11,7 @@ from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE
 from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 from ganger.domain.admission.deletion import Removal, delete, finish_group_deletion, finish_pod_deletion
 from ganger.domain.admission.faults import forbidden_error
+from ganger.domain.admission.given_objects import ManifestOrModel, as_manifest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.kube.version_rules import ClusterVersion
@@ -239,8 +240,9 @@ class Batch:
             admit.create, manifest=manifest, namespace=namespace, now=self.now, uid=self._new_uid()
         )
 
-    def apply(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
+    def apply(self, given: ManifestOrModel, *, namespace: str | None) -> RequestOutcome:
         """Create an object or update it by its whole manifest."""
+        manifest = as_manifest(given)
         self._free_name_for_pod_group(manifest, namespace)
         return self.add_admitted_object(
             admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())

@@ -9,6 +9,7 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
+from ganger.domain.admission.given_objects import ManifestOrModel
 from ganger.domain.errors import Forbidden, PositionConflict
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.envelope import USER
@@ -93,7 +94,7 @@ class Cluster(CommittingLog, ObjectViews):
 
     def apply(
         self,
-        manifests: Sequence[dict[str, Any]],
+        manifests: Sequence[ManifestOrModel],
         *,
         namespace: str | None = None,
         actor: str = USER,

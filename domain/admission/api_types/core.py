@@ -7,6 +7,7 @@ from ganger.domain.admission.api_types.structs import Struct
 
 class PodSchedulingGroup(Struct):
     pod_group_name: str | None = None
+    """The name of a PodGroup in the Pod's namespace."""
 
 
 class PodWorkloadReference(Struct):
@@ -36,7 +37,9 @@ class ResourceClaim(Struct):
 
 class ResourceRequirements(Struct):
     limits: ResourceList | None = None
+    """The most that may be used, by resource, such as `nvidia.com/gpu`."""
     requests: ResourceList | None = None
+    """What must be free on the node, by resource. A container's default is its limit."""
     claims: list[ResourceClaim] | None = None
 
 
@@ -66,16 +69,21 @@ class VolumeMount(Struct):
 
 class Container(Struct):
     name: str | None = None
+    """The name, which is required and unique in the Pod."""
     image: str | None = None
+    """The image. It is required, and a node that has it is preferred."""
     command: list[str] | None = None
     args: list[str] | None = None
     working_dir: str | None = None
     ports: list[ContainerPort] | None = None
+    """The ports. A host port must be free on the node."""
     env_from: list[Opaque] | None = None
     env: list[EnvVar] | None = None
     resources: ResourceRequirements | None = None
+    """What the container needs."""
     resize_policy: list[Opaque] | None = None
     restart_policy: str | None = None
+    """`Always` makes an init container a sidecar, whose requests count for the Pod's whole life."""
     restart_policy_rules: list[Opaque] | None = None
     volume_mounts: list[VolumeMount] | None = None
     volume_devices: list[Opaque] | None = None
@@ -296,19 +304,28 @@ class PodExtendedResourceClaimStatus(Struct):
 
 class PodSpec(Struct):
     volumes: list[Volume] | None = None
+    """The volumes. Claims and disks can rule out nodes."""
     init_containers: list[Container] | None = None
+    """The containers that run first."""
     containers: list[Container] | None = None
+    """The containers; at least one."""
     ephemeral_containers: list[Opaque] | None = None
     restart_policy: str | None = None
+    """`Always`, which is the default, `OnFailure` or `Never`."""
     termination_grace_period_seconds: Int64 | None = None
+    """How long the Pod may keep its node after its deletion."""
     active_deadline_seconds: Int64 | None = None
+    """How long the Pod may run."""
     dns_policy: str | None = None
     node_selector: Strings | None = None
+    """The labels that the node must have."""
     service_account_name: str | None = None
     service_account: str | None = None
     automount_service_account_token: bool | None = None
     node_name: str | None = None
+    """The Pod's node. The scheduler sets it, unless the Pod is created with it."""
     host_network: bool | None = None
+    """Whether each port of a container is a host port."""
     host_pid: bool | None = None
     host_ipc: bool | None = None
     share_process_namespace: bool | None = None
@@ -317,28 +334,41 @@ class PodSpec(Struct):
     hostname: str | None = None
     subdomain: str | None = None
     affinity: Affinity | None = None
+    """The nodes and Pods that the Pod requires, prefers or avoids."""
     scheduler_name: str | None = None
+    """The scheduler that places the Pod."""
     tolerations: list[Toleration] | None = None
+    """The taints of nodes that do not keep the Pod away."""
     host_aliases: list[Opaque] | None = None
     priority_class_name: str | None = None
+    """The PriorityClass that gives the priority."""
     priority: Int32 | None = None
+    """The priority. Admission sets it from the PriorityClass."""
     dns_config: Opaque = None
     readiness_gates: list[Opaque] | None = None
     runtime_class_name: str | None = None
     enable_service_links: bool | None = None
     preemption_policy: str | None = None
+    """`PreemptLowerPriority` or `Never`. Admission sets it from the PriorityClass."""
     overhead: ResourceList | None = None
+    """What the Pod needs in addition to its containers."""
     topology_spread_constraints: list[TopologySpreadConstraint] | None = None
+    """How evenly Pods must be spread over topology domains."""
     set_hostname_as_fqdn: bool | None = None
     os: Opaque = None
     host_users: bool | None = None
     scheduling_gates: list[PodSchedulingGate] | None = None
+    """The Pod is not scheduled while it has a gate."""
     resource_claims: list[PodResourceClaim] | None = None
+    """The claims for the Pod's devices."""
     resources: ResourceRequirements | None = None
+    """What the Pod as a whole needs."""
     hostname_override: str | None = None
     scheduling_group: PodSchedulingGroup | None = None
+    """The PodGroup that the Pod belongs to."""
     eviction_responders: Opaque = None
     workload_ref: PodWorkloadReference | None = None
+    """The Pod's gang in a Workload of `v1alpha1`, in place of `schedulingGroup`."""
 
 
 class PodTemplateSpec(Struct):
@@ -349,15 +379,18 @@ class PodTemplateSpec(Struct):
 class PodStatus(Struct):
     observed_generation: Int64 | None = None
     phase: str | None = None
+    """`Pending`, `Running`, `Succeeded` or `Failed`. In the last two, the Pod uses no resources."""
     conditions: list[Opaque] | None = None
     message: str | None = None
     reason: str | None = None
     nominated_node_name: str | None = None
+    """The node that the Pod is expected to get, as after a preemption."""
     host_ip: str | None = None
     host_ips: list[Opaque] | None = None
     pod_ip: str | None = None
     pod_ips: list[Opaque] | None = None
     start_time: Time | None = None
+    """When the Pod started, in RFC 3339."""
     init_container_statuses: list[Opaque] | None = None
     container_statuses: list[Opaque] | None = None
     qos_class: str | None = None
@@ -370,6 +403,8 @@ class PodStatus(Struct):
 
 
 class Pod(Object):
+    """Containers that run together on one node."""
+
     spec: PodSpec | None = None
     status: PodStatus | None = None
 
@@ -393,7 +428,9 @@ class NodeSpec(Struct):
     pod_cidrs: list[str] | None = None
     provider_id: str | None = None
     unschedulable: bool | None = None
+    """Whether the node is cordoned."""
     taints: list[Taint] | None = None
+    """The taints, which keep away the Pods that do not tolerate them."""
     config_source: Opaque = None
     external_id: str | None = None
 
@@ -405,13 +442,16 @@ class ContainerImage(Struct):
 
 class NodeStatus(Struct):
     capacity: ResourceList | None = None
+    """All that the node has, by resource."""
     allocatable: ResourceList | None = None
+    """What Pods can request; by default the capacity. A node without `pods` takes no Pod."""
     phase: str | None = None
     conditions: list[Opaque] | None = None
     addresses: list[Opaque] | None = None
     daemon_endpoints: Opaque = None
     node_info: Opaque = None
     images: list[ContainerImage] | None = None
+    """The images that the node has."""
     volumes_in_use: list[str] | None = None
     volumes_attached: list[Opaque] | None = None
     config: Opaque = None
@@ -421,6 +461,8 @@ class NodeStatus(Struct):
 
 
 class Node(Object):
+    """A machine that runs Pods."""
+
     spec: NodeSpec | None = None
     status: NodeStatus | None = None
 

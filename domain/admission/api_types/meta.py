@@ -30,16 +30,21 @@ class OwnerReference(Struct):
 
 class ObjectMeta(Struct):
     name: str | None = None
+    """The name. Either it or `generateName` is required."""
     generate_name: str | None = None
+    """A prefix from which the server makes the name."""
     namespace: str | None = None
+    """The namespace; by default that of the request."""
     self_link: str | None = None
     uid: str | None = None
     resource_version: str | None = None
+    """A position of the event log. An update that names an outdated position is refused."""
     generation: Int64 | None = None
     creation_timestamp: Time | None = None
     deletion_timestamp: Time | None = None
     deletion_grace_period_seconds: Int64 | None = None
     labels: Strings | None = None
+    """The labels, which selectors match."""
     annotations: Strings | None = None
     owner_references: list[OwnerReference] | None = None
     finalizers: list[str] | None = None

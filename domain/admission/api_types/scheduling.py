@@ -14,46 +14,67 @@ class SchedulingStruct(Struct):
 
 
 class BasicSchedulingPolicy(Empty):
+    """Each Pod is scheduled when it fits. The policy has no fields."""
+
     PACKAGE: ClassVar[str | None] = None
 
 
 class GangSchedulingPolicy(SchedulingStruct):
+    """No Pod is bound until enough Pods fit together."""
+
     min_count: Int32 | None = None
+    """How many Pods must fit together. It is required, and at least 1."""
 
 
 class PodGroupSchedulingPolicy(SchedulingStruct):
+    """How the Pods of a group are scheduled. Set exactly one field."""
+
     basic: BasicSchedulingPolicy | None = None
     gang: GangSchedulingPolicy | None = None
 
 
 class CompositeBasicSchedulingPolicy(Empty):
+    """Each child group is scheduled when it fits. The policy has no fields."""
+
     PACKAGE: ClassVar[str | None] = None
 
 
 class CompositeGangSchedulingPolicy(SchedulingStruct):
+    """No Pod is bound until enough child groups fit together."""
+
     min_group_count: Int32 | None = None
+    """How many child groups must fit together. It is required, and at least 1."""
 
 
 class CompositePodGroupSchedulingPolicy(SchedulingStruct):
+    """How the child groups of a group are scheduled. Set exactly one field."""
+
     basic: CompositeBasicSchedulingPolicy | None = None
     gang: CompositeGangSchedulingPolicy | None = None
 
 
 class WorkloadReference(SchedulingStruct):
+    """The template from which a group was made."""
+
     workload_name: str | None = None
+    """The name of the Workload, which need not exist. Required."""
     template_name: str | None = None
+    """The name of the template in that Workload. Required."""
 
 
 class TopologyConstraint(SchedulingStruct):
     key: str | None = None
+    """A label of nodes, such as that of the rack. All Pods get nodes with the same value."""
 
 
 class PodGroupSchedulingConstraints(SchedulingStruct):
     topology: list[TopologyConstraint] | None = None
+    """At most one constraint."""
 
 
 class CompositePodGroupSchedulingConstraints(SchedulingStruct):
     topology: list[TopologyConstraint] | None = None
+    """At most one constraint, which applies to all Pods below the group."""
 
 
 class SingleDisruptionMode(Empty):
@@ -65,11 +86,17 @@ class AllDisruptionMode(Empty):
 
 
 class DisruptionMode(SchedulingStruct):
+    """How the members of a group are preempted. Set exactly one field."""
+
     single: SingleDisruptionMode | None = None
+    """Each member can be preempted alone."""
     all_: AllDisruptionMode | None = None
+    """The members can only be preempted together."""
 
 
 class PodGroupResourceClaim(SchedulingStruct):
+    """A claim that the Pods of a group share. Name either a ResourceClaim or a ResourceClaimTemplate."""
+
     name: str | None = None
     resource_claim_name: str | None = None
     resource_claim_template_name: str | None = None
@@ -77,22 +104,35 @@ class PodGroupResourceClaim(SchedulingStruct):
 
 class PodGroupSpec(SchedulingStruct):
     parent_composite_pod_group_name: str | None = None
+    """The CompositePodGroup that this group belongs to, in the same namespace."""
     workload_ref: WorkloadReference | None = None
+    """The template of the group. Required if the group has a parent."""
     scheduling_policy: PodGroupSchedulingPolicy | None = None
+    """Whether the group is a gang. Required."""
     scheduling_constraints: PodGroupSchedulingConstraints | None = None
+    """The topology domain that the Pods must share."""
     resource_claims: list[PodGroupResourceClaim] | None = None
+    """The ResourceClaims that the Pods share; at most four."""
     disruption_mode: DisruptionMode | None = None
+    """Whether members are preempted singly, which is the default, or all together."""
     priority_class_name: str | None = None
+    """The PriorityClass that gives the priority."""
     priority: Int32 | None = None
+    """The priority. Admission sets it from the PriorityClass."""
     preemption_policy: str | None = None
+    """`PreemptLowerPriority` or `Never`. Admission sets it from the PriorityClass."""
 
 
 class PodGroupStatus(SchedulingStruct):
+    """What the scheduler says about a PodGroup. A request cannot set it."""
+
     conditions: list[Opaque] | None = None
     resource_claim_statuses: list[Opaque] | None = None
 
 
 class PodGroup(Object):
+    """Pods that are scheduled together. A Pod joins the group by `spec.schedulingGroup`."""
+
     spec: PodGroupSpec | None = None
     status: PodGroupStatus | None = None
 
@@ -106,20 +146,32 @@ class PodGroup(Object):
 
 class CompositePodGroupSpec(SchedulingStruct):
     parent_composite_pod_group_name: str | None = None
+    """The CompositePodGroup that this group belongs to, in the same namespace."""
     workload_ref: WorkloadReference | None = None
+    """The template of the group. Required."""
     scheduling_policy: CompositePodGroupSchedulingPolicy | None = None
+    """Whether the child groups are a gang. Required."""
     scheduling_constraints: CompositePodGroupSchedulingConstraints | None = None
+    """The topology domain that the Pods must share."""
     disruption_mode: DisruptionMode | None = None
+    """Whether members are preempted singly, which is the default, or all together."""
     priority_class_name: str | None = None
+    """The PriorityClass that gives the priority."""
     priority: Int32 | None = None
+    """The priority. Admission sets it from the PriorityClass."""
     preemption_policy: str | None = None
+    """`PreemptLowerPriority` or `Never`. Admission sets it from the PriorityClass."""
 
 
 class CompositePodGroupStatus(SchedulingStruct):
+    """What the scheduler says about a CompositePodGroup. A request cannot set it."""
+
     conditions: list[Opaque] | None = None
 
 
 class CompositePodGroup(Object):
+    """Groups that are scheduled together. A group joins it by `spec.parentCompositePodGroupName`."""
+
     spec: CompositePodGroupSpec | None = None
     status: CompositePodGroupStatus | None = None
 
@@ -132,6 +184,8 @@ class CompositePodGroup(Object):
 
 
 class PodGroupTemplate(SchedulingStruct):
+    """The template of a PodGroup. It needs a `name` and a `schedulingPolicy`."""
+
     name: str | None = None
     scheduling_policy: PodGroupSchedulingPolicy | None = None
     scheduling_constraints: PodGroupSchedulingConstraints | None = None
@@ -143,6 +197,8 @@ class PodGroupTemplate(SchedulingStruct):
 
 
 class CompositePodGroupTemplate(SchedulingStruct):
+    """The template of a CompositePodGroup, with the templates of its child groups."""
+
     name: str | None = None
     scheduling_policy: CompositePodGroupSchedulingPolicy | None = None
     scheduling_constraints: CompositePodGroupSchedulingConstraints | None = None
@@ -161,12 +217,19 @@ class TypedLocalObjectReference(SchedulingStruct):
 
 
 class WorkloadSpec(SchedulingStruct):
+    """The templates of a job. Set exactly one of the two lists."""
+
     controller_ref: TypedLocalObjectReference | None = None
+    """The job that the Workload belongs to."""
     pod_group_templates: list[PodGroupTemplate] | None = None
+    """The templates of PodGroups without a parent; at most eight."""
     composite_pod_group_templates: list[CompositePodGroupTemplate] | None = None
+    """The templates of the roots of trees; at most eight."""
 
 
 class Workload(Object):
+    """The templates of a job's groups. The groups themselves are separate objects."""
+
     spec: WorkloadSpec | None = None
 
     @property

@@ -369,7 +369,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     not_judged: tuple[str, ...] = ()
     """What may decide, but ganger has not read or does not model."""
     finding: str = ""
-    """What ganger finds where another scheduler decides, or empty."""
+    """Deprecated: read `findings`. What ganger finds where another scheduler decides, or empty."""
     admission: ShownAdmission | None = None
     """What Kueue would do now. None for a job that is not Kueue's, and if ganger cannot tell."""
     rules: AppliedRules | UnsetType = UNSET

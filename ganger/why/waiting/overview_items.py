@@ -26,7 +26,7 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     object: ObjectRef
     """The object to ask `why` about for the whole answer."""
     gpus: int | None = None
-    """`exactGpus`, rounded up. An older server gives no number."""
+    """Deprecated: read `exactGpus`. This is that number, rounded up. An older server gives no number."""
     exact_gpus: int | float | None = None
     """How many cards the job requests, including its missing Pods. A MIG slice is a part of a card."""
     gpus_in_use: int | float | UnsetType = UNSET

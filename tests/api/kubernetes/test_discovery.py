@@ -9,7 +9,7 @@ def test_discovery_lists_api_groups_with_first_version_preferred(api: Api) -> No
     assert api.get("/api")["versions"] == ["v1"]
     groups = {each["name"]: each for each in api.get("/apis")["groups"]}
     assert {name: [each["version"] for each in group["versions"]] for name, group in groups.items()} == {
-        "scheduling.k8s.io": ["v1", "v1beta1", "v1alpha3"],
+        "scheduling.k8s.io": ["v1", "v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"],
         "policy": ["v1"],
         "storage.k8s.io": ["v1"],
         "resource.k8s.io": ["v1"],
@@ -87,6 +87,8 @@ def test_openapi_v3_has_the_same_kinds_and_verbs_as_discovery(api: Api) -> None:
         "apis/policy/v1",
         "apis/resource.k8s.io/v1",
         "apis/scheduling.k8s.io/v1",
+        "apis/scheduling.k8s.io/v1alpha1",
+        "apis/scheduling.k8s.io/v1alpha2",
         "apis/scheduling.k8s.io/v1alpha3",
         "apis/scheduling.k8s.io/v1beta1",
         "apis/storage.k8s.io/v1",
