@@ -43,6 +43,7 @@ from ganger.api.routers import (
     why,
 )
 from ganger.api.schemas import response_schemas
+from ganger.api.suggestions import add_wrong_path_handlers
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.url_parameters import reject_unknown_parameters
 from ganger.domain.log.scheduler_version import VERSION
@@ -136,6 +137,7 @@ def create_app(
     for router in (sign_in.router, *pages.ROUTERS):
         app.include_router(router)
     add_error_handlers(app)
+    add_wrong_path_handlers(app)
     app.add_middleware(FastPath)
     app.add_middleware(TenantFilter)
     app.add_middleware(AuthGuard, routes=app.routes)

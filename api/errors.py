@@ -9,11 +9,8 @@ from fastapi import FastAPI, Request
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import Response
 from starlette.exceptions import HTTPException
-from starlette.types import Scope
 
-from ganger.api.access import CLUSTER_KEY
 from ganger.api.kubernetes.resource import served_versions_of
-from ganger.api.nearest_route import API_ROOT, find_nearest_route
 from ganger.api.replies import json_reply
 from ganger.domain.errors import BadRequest, GangerError, NotFound, Refused
 from ganger.domain.kube.kinds import KINDS
@@ -38,6 +35,17 @@ class KindNotServed(NotFound):
     `kubectl apply` never sends an object of an unknown kind. It looks for a CustomResourceDefinition, and
     prints only the warnings of that answer.
     """
+
+
+class WrongPath(NotFound):
+    """The path can name nothing, whatever the cluster has. `suggestions.py` adds the path that was meant."""
+
+
+class UnknownPath(WrongPath):
+    """No route takes the path."""
+
+    def __init__(self) -> None:
+        super().__init__(_NO_ROUTE)
 
 
 class MethodNotAllowed(Refused):
@@ -117,24 +125,12 @@ def unknown_route_error(path: str = "") -> NotFound:
     return NotFound(_NO_ROUTE)
 
 
-def unmatched_request_error(scope: Scope) -> NotFound:
-    """Return the error for a request that no route takes, with the nearest route if there is one."""
-    path = scope["path"]
-    nearest = find_nearest_route(path, scope["app"].routes)
-    prefix = f"/clusters/{scope[CLUSTER_KEY]}" if CLUSTER_KEY in scope else ""
-    if nearest not in (None, path):
-        return NotFound(f"{_NO_ROUTE}; did you mean {prefix}{nearest}?")
-    if path.startswith("/ganger"):
-        return NotFound(f"{_NO_ROUTE}; {prefix}{API_ROOT} lists the routes")
-    return unknown_route_error(path)
-
-
 def _served_versions_hint(group: str, version: str, plural: str | None) -> str | None:
     """Name the versions of a resource, or of its whole group; None if it is unknown or has `version`."""
     kinds = [kind for kind in KINDS if kind.group == group and plural in (None, kind.plural)]
     if not kinds or any(version in served_versions_of(kind) for kind in kinds):
         return None
-    served = ", ".join(f"{kind.plural} in {' and '.join(served_versions_of(kind))}" for kind in kinds)
+    served = "; ".join(f"{kind.plural} in {', '.join(served_versions_of(kind))}" for kind in kinds)
     hint = f"of {group}, it serves {served}"
     if any(version in kind.converted for kind in kinds):
         hint += f"; `ganger apply -f FILE` converts objects of {version}"
@@ -178,8 +174,6 @@ async def handle_ganger_error(request: Request, error: Exception) -> Response:
 async def _handle_http_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     match error.status_code:
-        case 404:
-            return error_response(unmatched_request_error(request.scope))
         case 405:
             reply = error_response(wrong_method_error())
             reply.headers.update(error.headers or {})

@@ -6,7 +6,7 @@ from urllib.parse import quote
 from fastapi import Request, Response
 
 from ganger.api.access import job_rights, list_pods_right, user_access_of
-from ganger.api.errors import bad_value_error
+from ganger.api.errors import WrongPath, bad_value_error
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.tenants.name_resolver import TenantNameResolver
 from ganger.api.tenants.names import namespace_of
@@ -26,21 +26,28 @@ from ganger.worker.cluster import Cluster
 def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
     """Return the Kind for a URL path segment, which may be any name that kubectl accepts.
 
-    Raises NotFound, also if the path has a namespace and the kind does not, or the reverse.
+    Raises WrongPath, also if the path has a namespace and the kind does not, or the reverse.
     """
-    return _require_scope(kind_named(text), namespaced=namespaced)
+    return _require_scope(_kind_in_path(text), namespaced=namespaced)
 
 
 def parse_history_kind(text: str, *, namespaced: bool) -> Kind:
     """Return the Kind like `parse_path_kind`, but also a kind that is only recorded, such as a quota."""
-    return _require_scope(find_recorded_kind(text) or kind_named(text), namespaced=namespaced)
+    return _require_scope(find_recorded_kind(text) or _kind_in_path(text), namespaced=namespaced)
+
+
+def _kind_in_path(text: str) -> Kind:
+    try:
+        return kind_named(text)
+    except NotFound as error:
+        raise WrongPath(error.message, kind=error.kind) from error
 
 
 def _require_scope(kind: Kind, *, namespaced: bool) -> Kind:
     if kind.namespaced and not namespaced:
-        raise NotFound(f"{kind.plural} are in namespaces: /ganger/v1/namespaces/NAMESPACE/{kind.plural}/NAME")
+        raise WrongPath(f"{kind.plural} are in namespaces")
     if namespaced and not kind.namespaced:
-        raise NotFound(f"{kind.plural} are in no namespace: /ganger/v1/{kind.plural}/NAME")
+        raise WrongPath(f"{kind.plural} are in no namespace")
     return kind
 
 

@@ -27,7 +27,8 @@ from ganger.api.access import (
 from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules_by_route
 from ganger.api.auth.sign_in import is_ui_path, render_access_denied_page
 from ganger.api.auth.tokens import READ_METHODS, extract_token
-from ganger.api.errors import error_response, unmatched_request_error, wrong_method_error
+from ganger.api.errors import UnknownPath, WrongPath, error_response, wrong_method_error
+from ganger.api.suggestions import with_suggestion
 from ganger.domain.errors import Forbidden, Refused
 
 RECHECK_US: Final = 1_000_000
@@ -47,6 +48,8 @@ class AuthGuard:
         try:
             answer = await self._authorize_and_choose_app(scope) if scope["type"] == "http" else self._app
         except Refused as refusal:
+            if isinstance(refusal, WrongPath):
+                refusal = await with_suggestion(Request(scope), refusal)
             as_page = access_policy_of(scope).authority is not None and is_ui_path(scope["path"])
             answer = (
                 render_access_denied_page(Request(scope), refusal) if as_page else error_response(refusal)
@@ -98,7 +101,7 @@ class AuthGuard:
                 if scope["method"] in methods:
                     return path, match.groupdict()
                 is_known = True
-        raise wrong_method_error() if is_known else unmatched_request_error(scope)
+        raise wrong_method_error() if is_known else UnknownPath()
 
     def _authorize(self, authority: Authority, request: Request, path: str) -> UserAccess:
         access = _authenticate_request(authority, request)

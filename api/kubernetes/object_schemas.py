@@ -9,6 +9,7 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue, models_jso
 from pydantic_core.core_schema import WithDefaultSchema
 
 from ganger.api.bodies import MEDIA_TYPES
+from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.schemas import REFERENCE, Object, ObjectList, Schema, schema_ref
 from ganger.models.alpha import PodGroupV1alpha2, WorkloadV1alpha1, WorkloadV1alpha2
@@ -28,6 +29,26 @@ _MODELS: Final[dict[str, type[Model]]] = {
         WorkloadV1alpha1,
         WorkloadV1alpha2,
     )
+}
+
+
+UNTYPED_BODY: Final = {"content": {each: {"schema": {"type": "object"}} for each in MEDIA_TYPES}}
+
+# A generated client tells the media type of a patch by its class, so each type has a schema with a name.
+# JSON patches have none: with a list among the bodies, openapi-python-client writes code that cannot run.
+_PATCH_SCHEMAS: Final[dict[str, Schema]] = {
+    "MergePatch": {"type": "object", "description": "The fields to change, as in RFC 7386."},
+    "StrategicMergePatch": {
+        "type": "object",
+        "description": "A merge patch that merges lists by key.",
+    },
+}
+PATCH_BODY: Final = {
+    "description": f"The server also takes a list of operations (RFC 6902), as `{JSON_PATCH}`.",
+    "content": {
+        MERGE_PATCH: {"schema": schema_ref("MergePatch")},
+        STRATEGIC_MERGE_PATCH: {"schema": schema_ref("StrategicMergePatch")},
+    },
 }
 
 
@@ -54,14 +75,15 @@ class _ForGeneratedClients(GenerateJsonSchema):
 
 
 def object_schemas() -> dict[str, Schema]:
-    """Return the schemas of the models, of their parts and of their lists, by name."""
+    """Return the schemas of the models, of their parts and lists, and of patches, by name."""
+    roots: list[type[Model]] = [*_MODELS.values(), ListMeta]
     _, whole = models_json_schema(
-        [(model, "validation") for model in (*_MODELS.values(), ListMeta)],
+        [(model, "validation") for model in roots],
         ref_template=REFERENCE.format(name="{model}"),
         schema_generator=_ForGeneratedClients,
     )
     parts: dict[str, Schema] = whole["$defs"]
-    return parts | {f"{name}List": _list_schema(name) for name in _MODELS}
+    return parts | _PATCH_SCHEMAS | {f"{name}List": _list_schema(name) for name in _MODELS}
 
 
 def _list_schema(name: str) -> Schema:
@@ -88,7 +110,7 @@ def object_request_body(resource: Resource) -> dict[str, Any]:
     """Describe the body that creates or replaces an object."""
     name = _model_name(resource)
     if name is None:
-        return {"content": {each: {"schema": {"type": "object"}} for each in MEDIA_TYPES}}
+        return UNTYPED_BODY
     example = resource.with_type_meta(EXAMPLES[name])
     content = {each: {"schema": schema_ref(name), "example": example} for each in MEDIA_TYPES}
     return {"required": True, "content": content}

@@ -20,12 +20,13 @@ from ganger.api.concurrency_limits import (
     concurrency_limits_of,
     run_in_question_slot,
 )
-from ganger.api.errors import bad_parameter_error, bad_value_error, handle_ganger_error
+from ganger.api.errors import WrongPath, bad_parameter_error, bad_value_error, handle_ganger_error
 from ganger.api.pages.formatting import shorten_gpu_amounts, wrap_times_in_html
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED_KINDS
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.templating import PageInParts, html_response, render_template
+from ganger.api.suggestions import with_suggestion
 from ganger.api.tenants.answers import redact_page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
@@ -83,6 +84,8 @@ class PageRoute(PastStateRoute):
                     )
             except RequestValidationError as wrong:
                 return await _error_page(request, bad_parameter_error(wrong))
+            except WrongPath as error:
+                return await _error_page(request, await with_suggestion(request, error))
             except GangerError as error:
                 return await _error_page(request, error)
 

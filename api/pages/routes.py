@@ -34,6 +34,7 @@ from ganger.api.pages.story import render_story_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.would_help import remedies_template_values, render_remedies_part
 from ganger.api.subjects import find_job_for_path, parse_history_kind, parse_path_kind
+from ganger.api.suggestions import cluster_prefix_of
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of, parse_moment, state_as_of, state_for_user
 from ganger.audit.story.job_in_time import job_wait_chart_data
@@ -165,7 +166,8 @@ def objects(
             else nearest_name(kind, ("changes", "decisions", "log", "quota", "report"))
         )
         if nearest:
-            raise NotFound(f"there is no page {kind}; did you mean {router.prefix}/{nearest}?")
+            meant = f"{cluster_prefix_of(request)}{router.prefix}/{nearest}"
+            raise NotFound(f"there is no page {kind}; did you mean {meant}?")
         raise NotFound(
             f"there is no list of {kind}; "
             f"there are lists of {', '.join(each.plural for each in LISTED_KINDS)}"

@@ -8,7 +8,7 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.bodies import MEDIA_TYPES, SMALL_BODY_BYTES, json_size, parse_body_object, read_manifest
+from ganger.api.bodies import SMALL_BODY_BYTES, json_size, parse_body_object, read_manifest
 from ganger.api.clusters import AnyCluster, ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import (
     LARGE_LIST_SIZE,
@@ -18,8 +18,14 @@ from ganger.api.concurrency_limits import (
 )
 from ganger.api.kubernetes import writing
 from ganger.api.kubernetes.listing import list_objects
-from ganger.api.kubernetes.object_schemas import list_schema_name, object_request_body, object_schema_name
-from ganger.api.kubernetes.patches import JSON_PATCH, PATCH_TYPES, Change, read_patch
+from ganger.api.kubernetes.object_schemas import (
+    PATCH_BODY,
+    UNTYPED_BODY,
+    list_schema_name,
+    object_request_body,
+    object_schema_name,
+)
+from ganger.api.kubernetes.patches import Change, read_patch
 from ganger.api.kubernetes.reading import (
     GetQuery,
     ListQuery,
@@ -38,9 +44,6 @@ from ganger.api.kubernetes.watch_start import watch_reply
 from ganger.api.kubernetes.writing import make_put_transform, parse_delete_options
 from ganger.api.schemas import Object, openapi_responses
 from ganger.tables.table_facts import table_needs_cluster_state
-
-_SCHEMAS = {JSON_PATCH: {"type": "array", "items": {"type": "object"}}}
-"""Schemas of bodies that are not objects."""
 
 DRY_RUN_HELP = "`All`: validate, and change nothing"
 GRACE_HELP = "0: at once; default: that of the object"
@@ -179,7 +182,7 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
         resource.item,
         summary=f"Delete a {kind.name}",
         responses=openapi_responses(Object, *_WRITE_ERRORS),  # the object, or a Status if it is gone
-        openapi_extra=_openapi_extra(resource, body=_untyped_body(MEDIA_TYPES)),
+        openapi_extra=_openapi_extra(resource, body=UNTYPED_BODY),
     )
     async def delete(
         request: Request, served: ExistingCluster, name: str, dry_run: DryRun = None, grace: Grace = None
@@ -194,7 +197,7 @@ def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
         resource.collection,
         summary=f"Delete {resource.kind.plural}",
         responses=openapi_responses(list_schema_name(resource), *_WRITE_ERRORS),
-        openapi_extra=_openapi_extra(resource, body=_untyped_body(MEDIA_TYPES)),
+        openapi_extra=_openapi_extra(resource, body=UNTYPED_BODY),
     )
     async def clear(request: Request, served: ExistingCluster, query: Clearing) -> Response:
         options = parse_delete_options(await parse_body_object(request), grace=query.grace_period_seconds)
@@ -243,7 +246,7 @@ def _add_put_and_patch_routes(
         path,
         summary=f"Patch {called}",
         responses=openapi_responses(object_schema_name(resource), *_WRITE_ERRORS),
-        openapi_extra=_openapi_extra(resource, body=_untyped_body(PATCH_TYPES)),
+        openapi_extra=_openapi_extra(resource, body=PATCH_BODY),
     )
     async def patch(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         patch = await read_patch(request, kind)
@@ -270,8 +273,3 @@ def _openapi_extra(resource: Resource, *, body: dict[str, Any] | None = None) ->
     if body is not None:
         extra["requestBody"] = body
     return extra
-
-
-def _untyped_body(media_types: tuple[str, ...]) -> dict[str, Any]:
-    """Describe a body that is no whole object, such as a patch or DeleteOptions."""
-    return {"content": {each: {"schema": _SCHEMAS.get(each, {"type": "object"})} for each in media_types}}

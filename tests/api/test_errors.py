@@ -40,20 +40,22 @@ def test_unknown_route_returns_404_and_wrong_method_405(
 @pytest.mark.parametrize(
     ("method", "path", "served"),
     [
-        ("GET", "v1alpha1/podgroups", "podgroups in v1beta1 and v1alpha3"),
+        ("GET", "v1alpha1/podgroups", "podgroups in v1beta1, v1alpha3, v1alpha2"),
         ("GET", "v1beta1/priorityclasses/high", "priorityclasses in v1"),
         (
             "POST",
-            "v1alpha1/namespaces/default/workloads",
-            "workloads in v1beta1 and v1alpha3; `ganger apply -f FILE` converts objects of v1alpha1",
+            "v1/namespaces/default/workloads",
+            (
+                "workloads in v1beta1, v1alpha3, v1alpha2, v1alpha1; "
+                "`ganger apply -f FILE` converts objects of v1"
+            ),
         ),
         (
             "GET",
-            "v1alpha1",
+            "v2",
             (
-                "podgroups in v1beta1 and v1alpha3, compositepodgroups in v1alpha3 and v1beta1, "
-                "workloads in v1beta1 and v1alpha3, priorityclasses in v1; "
-                "`ganger apply -f FILE` converts objects of v1alpha1"
+                "podgroups in v1beta1, v1alpha3, v1alpha2; compositepodgroups in v1alpha3, v1beta1; "
+                "workloads in v1beta1, v1alpha3, v1alpha2, v1alpha1; priorityclasses in v1"
             ),
         ),
     ],

@@ -1,8 +1,10 @@
-"""`/openapi.json` has the types and the meanings of what history, why and report send."""
+"""`/openapi.json` has the types and the meanings of objects, and of what history, why and report send."""
 
 import importlib.util
 import json
 import re
+import shutil
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +19,9 @@ from datamodel_code_generator import DataModelType, InputFileType, generate
 from jsonschema import Draft202012Validator
 from msgspec import inspect as info
 
+from ganger.api.kubernetes.object_schemas import object_schemas
+from ganger.api.routers.whatif import WhatIfRequest
+from ganger.api.schemas import request_body_schema, response_schemas
 from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.domain.log.events import PAYLOADS, VERSIONS
 from ganger.domain.log.upcasters import encode_event_for_append
@@ -29,7 +34,7 @@ from support.running.tokens import bearer, require_tokens
 Json = dict[str, Any]
 
 TRAIN = f"{GANGER_V1}/namespaces/default/podgroups/train"
-RELEASED = json.loads((DATA / "openapi_names_85183abc.json").read_text())
+RELEASED = json.loads((DATA / "openapi_names_739d8f84.json").read_text())
 """The operation ids and the names of the schemas in `/openapi.json` of that release."""
 
 
@@ -169,7 +174,48 @@ def test_gpu_policy_config_response_validates_against_the_schema(api: Api, docum
     assert _schema_errors(document, "Configuration", sent) == []
 
 
+# Objects
+
+
+def test_requests_and_responses_for_groups_pods_and_nodes_have_types(api: Api, document: Json) -> None:
+    modelled = r"/(podgroups|compositepodgroups|workloads|pods|nodes)$"
+    paths = {path: each for path, each in document["paths"].items() if re.search(modelled, path)}
+    collections = {path: each for path, each in paths.items() if "post" in each}
+    assert len(collections) == 11
+    for number, (path, operations) in enumerate(collections.items()):
+        body = operations["post"]["requestBody"]["content"]["application/json"]
+        name = body["schema"]["$ref"].rpartition("/")[2]
+        assert document["components"]["schemas"][name]["examples"]
+        of_item = document["paths"][f"{path}/{{name}}"]
+        assert of_item["put"]["requestBody"] == operations["post"]["requestBody"]
+        for operation in (operations["post"], of_item["get"], of_item["put"], of_item["patch"]):
+            assert f"schemas/{name}'" in str(operation["responses"]), path
+        assert f"schemas/{name}List'" in str(operations["get"]["responses"])
+
+        place = path.format(namespace="default")
+        (created,) = api.post(place, body["example"] | {"metadata": {"name": f"o{number}"}})
+        assert _schema_errors(document, name, created) == []
+        assert _schema_errors(document, f"{name}List", api.get(f"{place}?limit=1")) == []
+
+
+def test_no_model_takes_the_name_of_another_schema() -> None:
+    others = response_schemas() | request_body_schema(WhatIfRequest)["$defs"]
+    assert object_schemas().keys() & others.keys() == set()
+
+
 # Descriptions
+
+
+def test_what_only_remains_for_old_programs_is_deprecated(document: Json) -> None:
+    fields = {
+        f"{name}.{field}"
+        for name, schema in document["components"]["schemas"].items()
+        for field, described in schema.get("properties", {}).items()
+        if described.get("deprecated")
+    }
+    assert fields == {"Explanation.finding", "Loss.gpus", "ReportGroup.gpus", "UnstartedJob.gpus"}
+    parameters = document["paths"][f"{GANGER_V1}/diff"]["get"]["parameters"]
+    assert [each["name"] for each in parameters if each.get("deprecated")] == ["from", "to"]
 
 
 def _objects_in(value: Any) -> Iterator[Json]:
@@ -238,6 +284,13 @@ def test_no_array_schema_has_a_boolean_as_its_items(document: Json) -> None:
     assert [each for each in _objects_in(document) if isinstance(each.get("items"), bool)] == []
 
 
+def test_each_media_type_of_a_patch_has_an_object_schema_with_a_name(document: Json) -> None:
+    """Otherwise openapi-python-client drops a media type, or writes a function that raises TypeError."""
+    content = document["paths"]["/api/v1/nodes/{name}"]["patch"]["requestBody"]["content"]
+    schemas = _reachable(document, content)
+    assert [each["type"] for each in schemas.values()] == ["object"] * len(content)
+
+
 def _generated_models(document: Json, folder: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
     file = folder / "generated_models.py"
     generate(
@@ -245,8 +298,16 @@ def _generated_models(document: Json, folder: Path, monkeypatch: pytest.MonkeyPa
         input_file_type=InputFileType.OpenAPI,
         output=file,
         output_model_type=DataModelType.PydanticV2BaseModel,
+        # The options of docs/reference/api.md. Without them, the generator writes what mypy refuses.
+        use_annotated=True,
+        field_constraints=True,
+        set_default_enum_member=True,
         formatters=[],
     )
+    return _imported(file, monkeypatch)
+
+
+def _imported(file: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
     spec = importlib.util.spec_from_file_location(file.stem, file)
     models = importlib.util.module_from_spec(spec)
     monkeypatch.setitem(sys.modules, file.stem, models)  # pydantic resolves annotations there
@@ -278,3 +339,30 @@ def test_a_generated_client_reads_an_attempt_with_its_types(
         line = event.model_dump(mode="json") | {"type": each.type, "payload": json.loads(each.payload)}
         payload = models.Envelope.model_validate(line).root.payload
         assert type(payload).__name__.removesuffix("Payload") == each.type
+
+
+@pytest.mark.slow
+def test_a_generated_client_creates_a_gang_and_a_tree_and_mypy_accepts_it(
+    api: Api, document: Json, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    models = _generated_models(document, tmp_path, monkeypatch)
+    file = Path(shutil.copy(DATA / "generated_client" / "program.py", tmp_path))
+    program, client = _imported(file, monkeypatch), api.client
+
+    program.create_node(client)
+    created = program.create_gang(client, "train", 2)
+    api.settle()
+    program.create_tree(client, "serve", {"prefill": 1, "decode": 2})
+    api.settle()
+
+    assert isinstance(created.spec.schedulingPolicy.gang, models.GangSchedulingPolicy)
+    assert program.outcomes(client, "podgroups", "train") == ["scheduled"]
+    assert program.outcomes(client, "compositepodgroups", "serve") == ["unschedulable"]
+    assert program.nodes_of_pods(client) == [None, None, None, "n1", "n1"]
+    assert list(program.conditions(client, "train").values()) == ["True"]
+
+    wrong = "import generated_models as m\nm.GangSchedulingPolicy(minCount='2')\n"
+    (tmp_path / "wrong.py").write_text(wrong)
+    mypy = [sys.executable, "-m", "mypy", "--strict", "--no-error-summary", "program.py", "wrong.py"]
+    checked = subprocess.run(mypy, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert [line.partition(": ")[0] for line in checked.stdout.splitlines()] == ["wrong.py:2"], checked.stdout

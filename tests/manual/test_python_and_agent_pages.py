@@ -17,9 +17,12 @@ from support.paths import REPO
 @pytest.mark.slow
 @pytest.mark.parametrize("page", [REPO / "docs/python.md", REFERENCE / "python.md"], ids=["guide", "core"])
 def test_python_example_prints_what_its_page_shows(golden_page, page):
-    (example,) = python_blocks(page)
-    printed = subprocess.check_output([sys.executable, "-c", example], cwd=REPO, text=True)
-    golden_page(page, with_generated(page, {"output": f"```text\n{printed}```"}))
+    outputs = {}
+    for number, example in enumerate(python_blocks(page), 1):
+        printed = subprocess.check_output([sys.executable, "-c", example], cwd=REPO, text=True)
+        outputs[f"output {number}"] = f"```text\n{printed}```"
+    assert outputs
+    golden_page(page, with_generated(page, outputs))
 
 
 def test_agent_examples_match_the_real_tool_output(golden_block):
