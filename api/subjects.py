@@ -13,8 +13,9 @@ from ganger.api.tenants.names import namespace_of
 from ganger.api.url_parameters import copy_of_state_as_of
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
-from ganger.domain.kube.kinds import POD_GROUP, Kind, kind_named
+from ganger.domain.kube.kinds import POD_GROUP, Kind, find_kind, kind_named
 from ganger.domain.state.state import State
+from ganger.history.lookup.made_by import is_workload_kind
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import Moment
 from ganger.questions.errors import WrongUse
@@ -28,15 +29,18 @@ def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
 
     Raises WrongPath, also if the path has a namespace and the kind does not, or the reverse.
     """
-    return _require_scope(_kind_in_path(text), namespaced=namespaced)
+    return _require_scope(_kind_in_path(text, namespaced), namespaced=namespaced)
 
 
 def parse_history_kind(text: str, *, namespaced: bool) -> Kind:
     """Return the Kind like `parse_path_kind`, but also a kind that is only recorded, such as a quota."""
-    return _require_scope(find_recorded_kind(text) or _kind_in_path(text), namespaced=namespaced)
+    return _require_scope(find_recorded_kind(text) or _kind_in_path(text, namespaced), namespaced=namespaced)
 
 
-def _kind_in_path(text: str) -> Kind:
+def _kind_in_path(text: str, has_namespace: bool) -> Kind:
+    is_job = find_kind(text) is None and is_workload_kind(text)
+    if is_job and not has_namespace:
+        raise WrongPath("jobs are in namespaces")
     try:
         return kind_named(text)
     except NotFound as error:

@@ -83,6 +83,8 @@ def object_schemas() -> dict[str, Schema]:
         schema_generator=_ForGeneratedClients,
     )
     parts: dict[str, Schema] = whole["$defs"]
+    # openapi-python-client names a class by its title, and confuses it with a field of the same name.
+    parts["ContainerPort"]["title"] = "PortOfContainer"
     return parts | _PATCH_SCHEMAS | {f"{name}List": _list_schema(name) for name in _MODELS}
 
 

@@ -124,16 +124,16 @@ class Container(Model):
     working_dir: str | None = None
     ports: list[ContainerPort] | None = None
     """The ports. A host port must be free on the node."""
-    env_from: list[Opaque] | None = None
+    env_from: Opaque = None
     env: list[EnvVar] | None = None
     resources: ResourceRequirements | None = None
     """What the container needs."""
-    resize_policy: list[Opaque] | None = None
+    resize_policy: Opaque = None
     restart_policy: str | None = None
     """`Always` makes an init container a sidecar, whose requests count for the Pod's whole life."""
-    restart_policy_rules: list[Opaque] | None = None
+    restart_policy_rules: Opaque = None
     volume_mounts: list[VolumeMount] | None = None
-    volume_devices: list[Opaque] | None = None
+    volume_devices: Opaque = None
     liveness_probe: Opaque = None
     readiness_probe: Opaque = None
     startup_probe: Opaque = None
@@ -345,7 +345,7 @@ class PodResourceClaimStatus(Model):
 
 
 class PodExtendedResourceClaimStatus(Model):
-    request_mappings: list[Opaque] | None = None
+    request_mappings: Opaque = None
     resource_claim_name: str | None = None
 
 
@@ -356,7 +356,7 @@ class PodSpec(Model):
     """The containers that run first."""
     containers: list[Container] | None = None
     """The containers; at least one."""
-    ephemeral_containers: list[Opaque] | None = None
+    ephemeral_containers: Opaque = None
     restart_policy: str | None = None
     """`Always`, which is the default, `OnFailure` or `Never`."""
     termination_grace_period_seconds: Int64 | None = None
@@ -377,7 +377,7 @@ class PodSpec(Model):
     host_ipc: StrictBool | None = None
     share_process_namespace: StrictBool | None = None
     security_context: Opaque = None
-    image_pull_secrets: list[Opaque] | None = None
+    image_pull_secrets: Opaque = None
     hostname: str | None = None
     subdomain: str | None = None
     affinity: Affinity | None = None
@@ -386,13 +386,13 @@ class PodSpec(Model):
     """The scheduler that places the Pod."""
     tolerations: list[Toleration] | None = None
     """The taints of nodes that do not keep the Pod away."""
-    host_aliases: list[Opaque] | None = None
+    host_aliases: Opaque = None
     priority_class_name: str | None = None
     """The PriorityClass that gives the priority."""
     priority: Int32 | None = None
     """The priority. Admission sets it from the PriorityClass."""
     dns_config: Opaque = None
-    readiness_gates: list[Opaque] | None = None
+    readiness_gates: Opaque = None
     runtime_class_name: str | None = None
     enable_service_links: StrictBool | None = None
     preemption_policy: str | None = None
@@ -428,15 +428,15 @@ class PodStatus(Model):
     nominated_node_name: str | None = None
     """The node that the Pod is expected to get, as after a preemption."""
     host_ip: str | None = None
-    host_ips: list[Opaque] | None = None
+    host_ips: Opaque = None
     pod_ip: str | None = None
-    pod_ips: list[Opaque] | None = None
+    pod_ips: Opaque = None
     start_time: Time | None = None
     """When the Pod started, in RFC 3339."""
-    init_container_statuses: list[Opaque] | None = None
-    container_statuses: list[Opaque] | None = None
+    init_container_statuses: Opaque = None
+    container_statuses: Opaque = None
     qos_class: str | None = None
-    ephemeral_container_statuses: list[Opaque] | None = None
+    ephemeral_container_statuses: Opaque = None
     resize: str | None = None
     resource_claim_statuses: list[PodResourceClaimStatus] | None = None
     extended_resource_claim_status: PodExtendedResourceClaimStatus | None = None
@@ -487,15 +487,15 @@ class NodeStatus(Model):
     """What Pods can request; by default the capacity. A node without `pods` takes no Pod."""
     phase: str | None = None
     conditions: list[Condition] | None = None
-    addresses: list[Opaque] | None = None
+    addresses: Opaque = None
     daemon_endpoints: Opaque = None
     node_info: Opaque = None
     images: list[ContainerImage] | None = None
     """The images that the node has."""
     volumes_in_use: list[str] | None = None
-    volumes_attached: list[Opaque] | None = None
+    volumes_attached: Opaque = None
     config: Opaque = None
-    runtime_handlers: list[Opaque] | None = None
+    runtime_handlers: Opaque = None
     features: Opaque = None
     declared_features: list[str] | None = None
 
@@ -622,7 +622,7 @@ class PodGroupStatus(Model):
     """What the scheduler says about a PodGroup. A request cannot set it."""
 
     conditions: list[Condition] | None = None
-    resource_claim_statuses: list[Opaque] | None = None
+    resource_claim_statuses: Opaque = None
 
 
 class PodGroup(Model):

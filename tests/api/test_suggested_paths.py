@@ -116,6 +116,10 @@ def test_what_kubernetes_has_and_this_server_lacks_gets_no_guess(cluster: Api) -
         assert cluster.refused("GET", path)[2].endswith("the requested resource")
 
 
+def test_a_job_without_its_namespace_is_not_called_an_unknown_kind(cluster: Api) -> None:
+    assert cluster.refused("GET", f"{GANGER_V1}/jobs/tune/why")[2].startswith("jobs are in namespaces; did")
+
+
 def test_a_suggestion_names_its_method_if_that_differs(api: Api) -> None:
     assert suggestion(api, "/ganger/v1/replai") == "POST /ganger/v1/replay"
     assert api.refused("POST", "/ganger/v1/replai")[2].endswith("did you mean /ganger/v1/replay?")

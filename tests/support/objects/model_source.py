@@ -77,6 +77,8 @@ def _field_lines(definition):
             case ast.AnnAssign(target=ast.Name(id="conditions")):
                 yield "conditions: list[Condition] | None = None"
             case ast.AnnAssign(target=ast.Name(id=name)) if name != "PACKAGE":
-                yield re.sub(r"\bbool\b", "StrictBool", ast.unparse(statement)).replace("'", '"')
+                line = re.sub(r"\bbool\b", "StrictBool", ast.unparse(statement)).replace("'", '"')
+                # For a list of anything, openapi-python-client writes casts that strict mypy refuses.
+                yield line.replace("list[Opaque] | None", "Opaque")
             case ast.Expr(value=ast.Constant(value=str(text))):
                 yield f'"""{text}"""'
