@@ -78,7 +78,7 @@ def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanatio
     return {
         "chart": chart._replace(rows=[own_row, *(row for each, row in rows.items() if each in most)]),
         "others": chart._replace(rows=[row for each, row in rows.items() if each not in most]),
-        "later": sum(parse_rfc3339(each.created) > since for each in history.held),
+        "later": sum(each.came_later for each in history.held),
         "left_out": history.more_held,
         "waited": None if started is None else started - since,
         "started": last and last.time,

@@ -30,7 +30,10 @@ class Contention(NamedTuple):
 
 
 def overtakes(created: int, priority: int, *, since: int, own_priority: int) -> bool:
-    """Whether a job that has started overtook one that waits: it came later, and has no higher priority."""
+    """Return True if a Pod or Workload that has started came after one that waits, without a higher priority.
+
+    Its job has overtaken only if that job as a whole arrived later, which `LaterArrivals` decides.
+    """
     return created > since and priority <= own_priority
 
 
@@ -157,7 +160,7 @@ def users_of_contested_resource(state: State, contention: Contention) -> list[Oc
 
 
 def younger_jobs_started_first(state: State, contention: Contention) -> list[Occupants]:
-    """Return the gangs and Pods that overtook a waiting job: see `overtakes`.
+    """Return the gangs and Pods that may have overtaken a waiting job: see `overtakes`.
 
     Only users of the contested resource count, including finished Pods that still exist. The most recently
     started comes first.

@@ -22,6 +22,7 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.history.arrivals import LaterArrivals
 from ganger.history.attempts import SCHEDULED, AttemptInTime, attempts_of
 from ganger.history.followed_pods import lives_of_pods
 from ganger.history.history import stored_events_of
@@ -49,6 +50,8 @@ class NodesHeld(Holder, frozen=True, kw_only=True):
     """When these Pods were created, and so began their own wait, in RFC 3339."""
     until: str | None
     """When the last of them left its node, in RFC 3339. None if a Pod still ran at the end of the period."""
+    came_later: bool = False
+    """Whether their job arrived after the waiting job. An older job that adds a Pod did not."""
 
 
 class WaitHistory(NamedTuple):
@@ -112,6 +115,7 @@ class _NodeUse(NamedTuple):
     pods: Occupants
     until: int
     resource: str
+    came_later: bool
 
 
 def _node_uses_during_wait(
@@ -135,12 +139,14 @@ def _node_uses_during_wait(
     manifests = cluster.manifests_at({each.manifest for each in occupants})
     own_job = None if wait.manifest is None else owning_job_of(cluster.manifest_at(wait.manifest)["metadata"])
     departures = _departure_times(cluster, occupants, end)
+    younger = [each for each in occupants if each.created > wait.since]
+    later = {each.subject for each in LaterArrivals(cluster, last, wait.since, own_job).among(younger)}
     uses = []
     for each in occupants:
         job = owning_job_of(manifests[each.manifest]["metadata"])
         until = departures.get(each.subject, MAX_POSITION)
         if until > began and (job is None or job != own_job):
-            uses.append(_NodeUse(job, each, until, anything.resource))
+            uses.append(_NodeUse(job, each, until, anything.resource, each.subject in later))
     return _merge_overlapping_uses(uses)
 
 
@@ -208,4 +214,6 @@ def _merge_overlapping_uses(held: Sequence[_NodeUse]) -> list[_NodeUse]:
 def _to_node_user_entry(held: _NodeUse) -> NodesHeld:
     until = None if held.until == MAX_POSITION else rfc3339_micro(held.until)
     holder = build_capacity_user(held.workload, held.pods, held.resource)
-    return NodesHeld(**asdict(holder), created=rfc3339_micro(held.pods.created), until=until)
+    return NodesHeld(
+        **asdict(holder), created=rfc3339_micro(held.pods.created), until=until, came_later=held.came_later
+    )

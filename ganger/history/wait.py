@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from ganger.domain.describing.contention import (
     Contention,
     Occupants,
+    entity_wait_start_time,
     find_contested_resource,
     users_of_contested_resource,
     wait_start_time,
@@ -26,9 +27,9 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.history.arrivals import LaterArrivals
 from ganger.history.followed_pods import lives_of_pods
 from ganger.history.history import decode_attempt, newest_event_of
 from ganger.history.lookup.jobs import top_level_job_of
@@ -146,12 +147,7 @@ def summarize_wait(
         else:
             siblings = _describe_sibling_usage(each, resource)
     overtakers = overtakers_among(cluster, state, record, [*wait.overtakers, *gone])
-    # The Pods of a DaemonSet come with the nodes, and compete with no job.
-    first = [
-        each
-        for each in _group_by_workload(cluster, sorted(overtakers, key=_newest_start_sort_key))
-        if each.workload is None or not (each.workload == workload or is_daemon_set(each.workload))
-    ]
+    first = _group_by_workload(cluster, sorted(overtakers, key=_newest_start_sort_key))
     return WaitSummary(
         since=since,
         siblings=siblings,
@@ -177,12 +173,16 @@ def with_wait_of_declaring_job(cluster: Cluster, state: State, record: Pod | Gro
 def overtakers_among(
     cluster: Cluster, state: State, waiting: Pod | Group, later: Sequence[Occupants]
 ) -> Sequence[Occupants]:
-    """Return those of `later` that started in the present wait, and have not preempted the waiting job."""
-    if not later:
-        return later
+    """Return those of `later` whose job arrived later, started in the present wait, and is no preemptor."""
+    entity = _entity_of(state, waiting)
+    if not later or entity is None:
+        return ()
+    pending = list(state.pending_pods_of(entity))
+    own_job = owning_job_of(cluster.manifest_at(pending[0].manifest)["metadata"])
+    later = LaterArrivals(cluster, state, entity_wait_start_time(state, entity), own_job).among(later)
     stops = stops_of_job(cluster, state, top_level_job_of(cluster, state, waiting)).stops
-    if stops and (entity := _entity_of(state, waiting)) is not None:
-        pending_since = min(pod.created_us for pod in state.pending_pods_of(entity))
+    if stops:
+        pending_since = min(pod.created_us for pod in pending)
         later = [each for each in later if each.started >= min(stops[-1].at, pending_since)]
     preemptors = preemptors_in(stops)
     if not preemptors:

@@ -21,6 +21,7 @@ from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.history.arrivals import LaterArrivals
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission
@@ -36,11 +37,12 @@ _MAX_OWNERS: Final = 5_000
 
 
 class Release(NamedTuple):
-    """An event by which another job freed capacity, and so may have ended a wait."""
+    """An event by which another job freed capacity on a node or in a flavor, and so may have ended a wait."""
 
     position: int
     at: int
     job: str
+    place: str
     amount: int
 
 
@@ -49,7 +51,7 @@ class _CapacityUse:
     """A period in which another job's Pod or Workload used capacity on a node or in a flavor.
 
     `is_later` means that it overtook the waiting job: it got the capacity during the wait. `uid`
-    distinguishes gangs or single Pods of the same name.
+    distinguishes gangs or single Pods of the same name, and `manifest` is the position of the Pod's manifest.
     """
 
     job: str
@@ -58,6 +60,7 @@ class _CapacityUse:
     since: int
     is_later: bool
     uid: str = ""
+    manifest: int = 0
     end: tuple[int, int] | None = None
     """A position and its time."""
 
@@ -142,7 +145,9 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     last = None if entity is None else find_contested_resource(state, entity, also_if_untried=True)
     nodes = first.nodes | (last or first).nodes
     uses = [each for each in users.uses if each.place in nodes and each.job != first.entity]
-    others, is_cut_off = _uses_by_owner(cluster, uses, users.manifests, own_manifest)
+    own_job = owning_job_of(cluster.manifest_at(own_manifest)["metadata"])
+    later = LaterArrivals(cluster, state, first.since, own_job)
+    others, is_cut_off = _uses_by_owner(cluster, uses, users.manifests, own_job, later)
     rivals = _rivals_from_uses(others, until[1], first.resource)
     rivals.releases = _releases_in(others)
     rivals.nodes = nodes
@@ -193,26 +198,36 @@ class _NodeUsers:
         since = max(life.assigned or 0, self._since) if is_new else self._since
         is_later = is_new and self._contention.is_overtaken_by(pod.created_us, pod.spec.priority)
         uid = ((pod.group and state.group_of(job)) or pod).uid
-        use = self._open_uses[life.uid] = _CapacityUse(job, life.node, amount, since, is_later, uid)
+        use = self._open_uses[life.uid] = _CapacityUse(
+            job, life.node, amount, since, is_later, uid, pod.manifest
+        )
         self.uses.append(use)
         self.manifests.setdefault(job, pod.manifest)
 
 
 def _uses_by_owner(
-    cluster: Cluster, uses: list[_CapacityUse], manifests: dict[str, int], own_manifest: int
+    cluster: Cluster,
+    uses: list[_CapacityUse],
+    manifests: dict[str, int],
+    own: str | None,
+    later: LaterArrivals,
 ) -> tuple[list[_CapacityUse], bool]:
     """Return other jobs' capacity uses, attributed to their owners, and whether the list was truncated."""
     every = list(dict.fromkeys(each.job for each in uses))
     jobs = every[:_MAX_OWNERS]
-    found = cluster.manifests_at({own_manifest, *(manifests[job] for job in jobs)})
-    own = owning_job_of(found[own_manifest]["metadata"])
-    owners = {job: owning_job_of(found[manifests[job]]["metadata"]) or job for job in jobs}
-    others = {job: owner for job, owner in owners.items() if owner != own and not is_daemon_set(owner)}
-    of_others = (each for each in uses if each.job in others)
-    named = [
-        each if others[each.job] == each.job else replace(each, job=others[each.job], uid="")
-        for each in of_others
-    ]
+    found = cluster.manifests_at({manifests[job] for job in jobs})
+    owners = {job: owning_job_of(found[manifests[job]]["metadata"]) for job in jobs}
+    others = {
+        job for job, owner in owners.items() if owner is None or not (owner == own or is_daemon_set(owner))
+    }
+    has_arrived_later: dict[tuple[str, str], bool] = {}
+    named = []
+    for use in (each for each in uses if each.job in others):
+        owner, gang = owners[use.job], (use.job, use.uid)
+        if use.is_later and gang not in has_arrived_later:
+            has_arrived_later[gang] = later.includes(use.job, owner, use.manifest)
+        judged = replace(use, is_later=use.is_later and has_arrived_later[gang])
+        named.append(judged if owner is None else replace(judged, job=owner, uid=""))
     return named, jobs != every
 
 
@@ -246,7 +261,7 @@ def _as_capacity_use(use: QuotaUse, since: int) -> _CapacityUse:
 
 
 def _releases_in(uses: Iterable[_CapacityUse]) -> list[Release]:
-    return [Release(*each.end, each.job, each.amount) for each in uses if each.end]
+    return [Release(*each.end, each.job, each.place, each.amount) for each in uses if each.end]
 
 
 def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, resource: str) -> Rivals:

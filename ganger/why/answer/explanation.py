@@ -287,7 +287,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     more_holders: int = 0
     """How many further entries `holders` leaves out."""
     overtaken_by: tuple[Overtaker, ...] = ()
-    """The Pods that were created later, have no higher priority, and started first on those nodes. The latest
+    """The jobs that arrived later, have no higher priority, and started first on those nodes. The latest
     start is first, and there are at most 100 entries."""
     more_overtakers: int = 0
     """How many further entries `overtaken_by` leaves out."""

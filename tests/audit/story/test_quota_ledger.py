@@ -109,11 +109,8 @@ def test_jobs_that_ended_while_it_ran_did_not_overtake_a_preempted_job(record):
     assert told.findings[0].standing == "waits its turn"
 
 
-@pytest.mark.parametrize(
-    ("is_named", "standing"), [(True, "waits its turn"), (False, "waits, and 1 later job overtook it")]
-)
-def test_in_a_dump_the_preemptor_did_not_overtake(record, is_named, standing):
-    """The preemptor gets the victim's priority, so that only its uid tells it from an overtaker."""
+def dump_with_equal_priorities(record):
+    """Return the objects just after a preemption. The preemptor gets the victim's priority."""
     state = record.state_at(1300)
     kinds = (name for name in state.read_objects if name.endswith(".kueue.x-k8s.io") or name == "Job.batch")
     objects = [json.loads(each.body) for name in kinds for each in state.read_objects[name].values()]
@@ -122,9 +119,30 @@ def test_in_a_dump_the_preemptor_did_not_overtake(record, is_named, standing):
     for each in objects:
         if each["metadata"]["name"].startswith("job-urgent-"):
             each["spec"]["priority"] = 100
+    return objects
+
+
+def without_uid_of_preemptor(objects):
+    return json.loads(re.sub(r"UID: [-0-9a-f]+", "UID: UNKNOWN", json.dumps(objects)))
+
+
+@pytest.mark.parametrize(
+    ("is_named", "standing"), [(True, "waits its turn"), (False, "waits, and 1 later job overtook it")]
+)
+def test_in_a_dump_the_preemptor_did_not_overtake(record, is_named, standing):
+    """Only its uid tells the preemptor from an overtaker."""
+    objects = dump_with_equal_priorities(record)
     if not is_named:
-        objects = json.loads(re.sub(r"UID: [-0-9a-f]+", "UID: UNKNOWN", json.dumps(objects)))
+        objects = without_uid_of_preemptor(objects)
     assert answer(objects, "Job/speech/hold").findings[0].standing == standing
+
+
+def test_an_older_job_with_a_new_workload_did_not_overtake(record):
+    objects = without_uid_of_preemptor(dump_with_equal_priorities(record))
+    for each in objects:
+        if each["kind"] == "Job" and each["metadata"]["name"].startswith("urgent-"):
+            each["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
+    assert answer(objects, "Job/speech/hold").findings[0].standing == "waits its turn"
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ from ganger.domain.quota.objects import KueueWorkload
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.queues.kueue.reading import parse_workload
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.history.arrivals import LaterArrivals
 from ganger.store.chain import StoredEvent
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.case.kueue.stored import has_finished
@@ -58,6 +59,9 @@ class QuotaLedger:
         self._queues_by_flavor = _queues_by_flavor(queued, resource)
         self._queues = {name for names in self._queues_by_flavor.values() for name in names}
         self._own_job = queued.job_of(queued.workload.key).subject
+        case = queued.case
+        self._created = queued.workload.created_us or case.now
+        self._later = LaterArrivals(case.cluster, case.state, self._created, self._own_job)
         self._preemption = queued.condition("Preempted").get("message", "")
         self._accounts: dict[str, _Account] = {}
         self._finished_overtakers: list[str] = []
@@ -70,8 +74,10 @@ class QuotaLedger:
                 continue
             if not workload.finished:
                 self._enter(workload, stored[key].manifest, None)
-            elif self._has_overtaken(workload):
-                self._finished_overtakers.append(_job_of(key, stored[key].manifest))
+                continue
+            job = _job_of(key, stored[key].manifest)
+            if self._has_overtaken(workload, job, stored[key].revision):
+                self._finished_overtakers.append(job)
 
     def read_log(self, after: int, until: int) -> None:
         """Enter the changes of Workloads between two positions."""
@@ -108,11 +114,12 @@ class QuotaLedger:
         if job == self._own_job or workload.key == self._queued.workload.key:
             return
         earlier = self._close(workload.key, event)
+        position = self._queued.case.state.position if event is None else event.position
         uses = {}
         for flavor, amount in self._amounts_of(workload).items():
             use = earlier.get(flavor)
             if use is None or use.amount < amount:
-                use = QuotaUse(job, flavor, amount, self._has_overtaken(workload), event)
+                use = QuotaUse(job, flavor, amount, self._has_overtaken(workload, job, position), event)
                 self.uses.append(use)
             elif use.amount > amount:  # Pods that have succeeded give their part back
                 self.uses.append(replace(use, amount=use.amount - amount))
@@ -140,7 +147,7 @@ class QuotaLedger:
             if reservation.cluster_queue in self._queues_by_flavor.get(flavor, ())
         }
 
-    def _has_overtaken(self, other: KueueWorkload) -> bool:
+    def _has_overtaken(self, other: KueueWorkload, job: str, position: int) -> bool:
         own = self._queued.workload
         reservation = other.reservation
         if reservation is None or reservation.cluster_queue != self._queued.admission.cluster_queue:
@@ -148,8 +155,10 @@ class QuotaLedger:
         is_preemptor = bool(other.uid) and other.uid in self._preemption
         if is_preemptor or max(reservation.since_us, other.created_us) < self.wait_start:
             return False
-        created = own.created_us or self._queued.case.now
-        return overtakes(other.created_us, other.priority, since=created, own_priority=own.priority)
+        is_younger = overtakes(
+            other.created_us, other.priority, since=self._created, own_priority=own.priority
+        )
+        return is_younger and self._later.includes_owner(job, position)
 
 
 def flavors_at_admission(queued: QueuedWorkload, after: int) -> set[str]:

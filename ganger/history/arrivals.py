@@ -1,0 +1,148 @@
+"""Decides which jobs arrived after a job that waits. Only such a job can overtake it.
+
+A job arrives with the first of its parts: its owner, its group or a Pod. So an older gang or Job does not
+arrive again when it adds or replaces a Pod.
+"""
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from itertools import takewhile
+from typing import Final
+
+import msgspec
+
+from ganger.domain.describing.contention import Occupants
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.log import events as ev
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.history.job_subjects import NAME_PREFIX_LENGTH
+from ganger.worker.cluster import Cluster
+
+_OBJECT_EVENTS: Final = (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
+
+
+class LaterArrivals:
+    """Judges other jobs, whose Pods or Workloads were created after the time `since`, when a wait began.
+
+    `own_job` is the subject of the waiting job's owner, if it has an owner. `state` is of any moment of the
+    wait, and the log has the objects that it lacks.
+    """
+
+    def __init__(self, cluster: Cluster, state: State, since: int, own_job: str | None) -> None:
+        self._cluster = cluster
+        self._state = state
+        self._since = since
+        self._own_job = own_job
+        self._makers = OwnerLookup.for_cluster(cluster)
+        # All waiting jobs of a queue ask about the same rivals.
+        self._creations: dict[tuple[str, int], int | None] = state.cached(LaterArrivals, state.position, dict)
+
+    def among(self, others: Sequence[Occupants]) -> list[Occupants]:
+        """Return the gangs and single Pods that belong to later jobs, in their order."""
+        owners = self._owners_by_manifest(others)
+        return [each for each in others if self.includes(each.subject, owners[each.manifest], each.manifest)]
+
+    def includes(self, subject: str, owner: str | None, position: int) -> bool:
+        """Return True if a gang or a single Pod, as it was at a log position, belongs to a later job."""
+        is_single_pod = subject.startswith(f"{POD.name}/")
+        if not is_single_pod and self._is_older_gang(subject, position):
+            return False
+        return owner is None or self.includes_owner(owner, position)
+
+    def includes_owner(self, owner: str, position: int) -> bool:
+        """Return True if a job such as `Job/default/llama` came later. A DaemonSet comes with the nodes."""
+        if owner == self._own_job or is_daemon_set(owner):
+            return False
+        created = self._creation_time(owner, position)
+        if created is not None and created <= self._own_arrival:
+            return False
+        return not self._owns_older_pod(owner)
+
+    def _is_older_gang(self, gang: str, position: int) -> bool:
+        if gang in self._gangs_of_older_pods:
+            return True
+        created = self._creation_time(gang, position)
+        return created is not None and created <= self._since
+
+    def _owns_older_pod(self, owner: str) -> bool:
+        job = Ref.parse(owner)
+        pods = self._older_pods_named(f"{job.namespace}/{job.name[:NAME_PREFIX_LENGTH]}")
+        return any(self._makers.owners_of(pod).job_subject(job.namespace) == owner for pod in pods)
+
+    def _older_pods_named(self, prefix: str) -> Iterator[Pod]:
+        keys = self._keys_of_older_pods
+        following = (keys[index] for index in range(bisect_left(keys, prefix), len(keys)))
+        return (self._state.pods[key] for key in takewhile(lambda key: key.startswith(prefix), following))
+
+    @cached_property
+    def _keys_of_older_pods(self) -> list[str]:
+        return sorted(key for key, pod in self._state.pods.items() if pod.created_us <= self._since)
+
+    @cached_property
+    def _gangs_of_older_pods(self) -> set[str]:
+        members = (pod for pod in self._state.pods.values() if pod.group is not None)
+        return {self._state.entity_name(pod) for pod in members if pod.created_us <= self._since}
+
+    @cached_property
+    def _own_arrival(self) -> int:
+        created = self._own_job and self._creation_time(self._own_job, self._state.position)
+        return min(created, self._since) if created else self._since
+
+    def _owners_by_manifest(self, others: Sequence[Occupants]) -> dict[int, str | None]:
+        """Return the owner of each one's first Pod. For the Pods of the State, the owners are cached."""
+        firsts = (self._state.pods.get(next(iter(each.members.values()))) for each in others)
+        present = self._makers.pair_with_owners([pod for pod in firsts if pod is not None])
+        owners = {pod.manifest: maker.job_subject(pod.namespace) for pod, maker in present}
+        deleted = self._cluster.manifests_at({each.manifest for each in others}.difference(owners))
+        return owners | {position: owning_job_of(each["metadata"]) for position, each in deleted.items()}
+
+    def _creation_time(self, subject: str, position: int) -> int | None:
+        """Return when the group or job was created that had this name at a position; None if none had."""
+        if (subject, position) not in self._creations:
+            self._creations[subject, position] = self._find_creation_time(subject, position)
+        return self._creations[subject, position]
+
+    def _find_creation_time(self, subject: str, position: int) -> int | None:
+        kind, _, key = subject.partition("/")
+        group = self._state.group_of(subject) if kind.endswith("PodGroup") else None
+        if group is not None and group.arrival <= position:
+            return group.created_us
+        for qualified, objects in self._state.read_objects.items():
+            stored = objects.get(key)
+            if stored is not None and stored.arrival <= position and qualified.partition(".")[0] == kind:
+                return _creation_time_in(stored.body)
+        return self._logged_creation_time(subject, position)
+
+    def _logged_creation_time(self, subject: str, position: int) -> int | None:
+        kind, _, key = subject.partition("/")
+        types = (f"{kind}Added", f"{kind}Deleted", *_OBJECT_EVENTS)
+        history = self._cluster.log.history(subject, until=position, newest_first=True)
+        for stored in (each for each in history if each.type in types):
+            payload = EVENT_READER.decode_event(stored.type, stored.line).payload
+            match payload:
+                case ev.ObjectObserved() | ev.ObjectGone() if payload.kind.partition(".")[0] != kind:
+                    pass  # it is in this history because the job owns it
+                case ev.ObjectObserved() | ev.PodGroupAdded() | ev.CompositePodGroupAdded() if (
+                    payload.key == key
+                ):
+                    return _creation_time_in(bytes(payload.object))
+                case ev.ObjectGone() | ev.PodGroupDeleted() | ev.CompositePodGroupDeleted() if (
+                    payload.key == key
+                ):
+                    return None
+                case _:
+                    pass
+        return None
+
+
+def _creation_time_in(manifest: bytes) -> int | None:
+    stamp = msgspec.json.decode(manifest)["metadata"].get("creationTimestamp")
+    return parse_rfc3339(stamp) if stamp else None
