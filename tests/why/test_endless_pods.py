@@ -150,7 +150,8 @@ def test_answer_list_rejection_and_story_name_the_first_gang(two_gangs):
 
     for cause in (answered.findings[0], listed.findings[0], rejection.cause):
         assert cause.summary.endswith(f"; PodGroup default/first{ONE}")
-    assert f"PodGroup default/first{ONE}" in wait.findings[0].clauses
+    assert wait.facts[-2].startswith("as of ")
+    assert wait.facts[-2].endswith(f"Z, PodGroup default/first{ONE}")
 
 
 def test_blame_calls_the_creation_of_pods_a_creation(two_gangs):

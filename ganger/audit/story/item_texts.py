@@ -7,10 +7,11 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.audit.story.credit import Placement, needed_freers, placement_at, spare_quota, spare_room
 from ganger.audit.story.event_runs import EventRun
 from ganger.audit.story.items import StoryItem
-from ganger.audit.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
-from ganger.audit.story.rivals import Rivals
+from ganger.audit.story.past_job import MAX_MOMENTS, LaterCause, PastJob, first_blocking_finding
+from ganger.audit.story.rivals import Release, Rivals
 from ganger.audit.story.steps import (
     CHOSEN,
     GOT_ROOM,
@@ -31,6 +32,7 @@ from ganger.audit.story.wait_ends import (
 )
 from ganger.domain.findings.changes import Operation
 from ganger.domain.findings.codes import Code, Trait
+from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import render_finding
@@ -95,15 +97,20 @@ class _ItemWriter:
         unrefused = [wait for each in self._rounds for wait in each.unrefused]
         if not unrefused:
             return _ItemText(lines, findings)
-        clauses, wait_findings = _describe_waits_without_refusal(unrefused, self._past, self._audience)
+        wait_findings = _settled_findings(_wait_after(self._shown.last, unrefused), self._past)
+        clauses = _describe_waits_without_refusal(unrefused, wait_findings, self._past, self._audience)
         return _ItemText([*lines, *clauses, *self._blame_lines()], findings or wait_findings)
 
     def describe_wait(self, on_rivals: Callable[[Rivals], None]) -> _ItemText:
-        findings = self._past.findings_of_wait(self._step)
-        cause = first_blocking_finding(findings)
+        findings = self._past.findings_of_step(self._step)
+        settled = first_blocking_finding(findings)
+        late = self._past.late_cause_of(self._step)
+        cause = settled if late is None else late.cause
         rivals = self._find_rivals(cause)
         on_rivals(rivals)
-        waited, *facts = self._wait_lines(cause, rivals)
+        waited = self._opening_line(settled)
+        later = [] if late is None else [_describe_later_cause(late, settled, self._audience)]
+        facts = [*later, *self._wait_facts(cause, rivals), *self._endless_job_lines(cause)]
         named_jobs = [self._audience.render(each) for each in rivals.clauses_naming_jobs()]
         lines = [waited, *self._stop_lines(), *self._blame_lines(), *facts]
         return _ItemText(lines, findings, details=_join_clauses(self._words, named_jobs))
@@ -139,7 +146,11 @@ class _ItemWriter:
         rivals = Rivals(is_cut_off=len(self._rounds) > MAX_MOMENTS)
         for wait in self._rounds[:MAX_MOMENTS]:
             rivals.merge(self._past.rivals_during(wait, self._life))
-        return rivals if are_in_the_way else Rivals(releases=rivals.releases, nodes=rivals.nodes)
+        return (
+            rivals
+            if are_in_the_way
+            else Rivals(resource=rivals.resource, releases=rivals.releases, nodes=rivals.nodes)
+        )
 
     def _describe_cause(self, cause: Finding | None) -> str:
         """Return another program's words if they are short, and else the summary of the cause."""
@@ -148,34 +159,65 @@ class _ItemWriter:
             return self._words
         return ": ".join(filter(None, (self._shown.refusal_reason, self._audience.render(cause.summary))))
 
-    def _wait_lines(self, cause: Finding | None, rivals: Rivals) -> list[str]:
-        """Return `waited 6m49s: CAUSE` and further facts, for one wait or for several that are alike."""
-        at_least = "at least " if self._past.may_have_begun_earlier(self._step) else ""
-        waited = self._describe_length(at_least)
-        attempts = sum(self._past.failed_attempts_in(wait, self._life) for wait in self._rounds)
+    @property
+    def _at_least(self) -> str:
+        return "at least " if self._past.may_have_begun_earlier(self._step) else ""
+
+    def _opening_line(self, cause: Finding | None) -> str:
+        """Return `waited 6m49s: CAUSE`, for one wait or for several that are alike."""
+        waited = self._describe_length(self._at_least)
         words = self._describe_cause(cause)
-        lines = [f"{waited}: {words}" if waited else words]
+        return f"{waited}: {words}" if waited else words
+
+    def _wait_facts(self, cause: Finding | None, rivals: Rivals) -> Iterator[str]:
+        attempts = sum(self._past.failed_attempts_in(wait, self._life) for wait in self._rounds)
         if attempts:
-            lines.append(at_least + count_noun(attempts, "failed attempt"))
-        lines += map(self._audience.render, rivals.summary_clauses())
-        if self._step.end is not None and not self._step.repeats and (waited or attempts):
-            lines.append(self._describe_end(self._step.end, cause, rivals))
-        return lines
+            yield self._at_least + count_noun(attempts, "failed attempt")
+        yield from map(self._audience.render, rivals.summary_clauses())
+        is_notable = attempts or self._describe_length("")
+        if self._step.end is not None and not self._step.repeats and is_notable:
+            yield self._describe_end(self._step.end, cause, rivals)
+
+    def _endless_job_lines(self, cause: Finding | None) -> Iterator[str]:
+        """Name the endless jobs that are in the way at the end of a story, if the wait lasts until then."""
+        if self._step.end is not None or cause is None or not cause.needs_test_of_waiting:
+            return
+        if (endless := self._past.endless_jobs_at_end()) is not None:
+            at = self._past.time_at(self._past.excerpt.last_position)
+            yield _dated_line(at, self._audience.render(endless.describe()))
+            yield self._audience.render(RESTART_POLICY_ADVICE)
 
     def _describe_end(self, end: StoredEvent, cause: Finding | None, rivals: Rivals) -> str:
         """Say what ended the wait: a change, or else the jobs that freed capacity."""
         ending = self._step.ending
+        got_nodes = self._step.stage is Stage.SCHEDULING and ending in GOT_ROOM
+        placement = placement_at(end, self._past) if got_nodes else {}
         reason = ""
         if cause is not None and ending in (*PASSED, OTHER_CAUSE):
             wait = EndedWait(
                 cause, self._step.first_event, self._step.last_refusal.at, end, has_passed=ending in PASSED
             )
-            reason = _describe_operations(
-                operations_that_ended(wait, self._past, rivals.nodes), self._audience
-            )
+            operations = operations_that_ended(wait, self._past, placement, rivals.nodes)
+            reason = _describe_operations(operations, self._audience)
         if not reason and (ending in GOT_ROOM or (ending == OTHER_CAUSE and self._has_quota_at(end))):
-            reason = self._audience.render(_describe_releases(self._step, end, rivals))
+            reason = self._audience.render(self._describe_releases(end, rivals, placement))
         return f"{ending} after {reason}" if reason else f"then {ending}"
+
+    def _describe_releases(self, end: StoredEvent, rivals: Rivals, placement: Placement) -> Phrase:
+        """Name the jobs that freed the capacity which the job then got."""
+        taken = [each for each in rivals.releases if not placement or each.place in placement]
+        releases = _last_releases(self._step, end, taken)
+        if not releases:
+            return ()
+        is_quota = self._step.stage is Stage.QUEUE
+        spare: dict[str, int] = {}
+        has_choice = len({each.job for each in releases}) > 1
+        if has_choice and (case := self._past.case_at(end.position - 1)) is not None:
+            resource = rivals.resource
+            spare = spare_quota(case, resource) if is_quota else spare_room(case, placement, resource)
+        largest, *others = needed_freers(releases, spare)
+        more = f" and {len(others)} more" if others else ""
+        return Ref.parse(largest), f"{more} freed {'quota' if is_quota else 'room'}"
 
     def _has_quota_at(self, end: StoredEvent) -> bool:
         """Whether the quota is free at the end of a wait, so that Kueue only has to admit the job."""
@@ -232,49 +274,87 @@ def _may_wait_for_other_jobs(cause: Finding) -> bool:
     return cause.is_contention or cause.is_unmodelled or is_in_line
 
 
-def _describe_waits_without_refusal(
-    waits: list[UnrefusedWait], past: PastJob, audience: Audience
-) -> tuple[list[str], list[Finding]]:
-    """Describe waits in which nothing rejected the job: one clause per cause.
+class _ExaminedWait(NamedTuple):
+    """A wait without a rejection, with its cause when it had settled, and with its cause later on."""
 
-    Also returns the findings of the final wait, or else of the longest.
-    """
-    by_cause: dict[Hashable, list[tuple[UnrefusedWait, list[Finding]]]] = {}
-    findings: list[Finding] = []
-    for number, wait in enumerate(waits):
-        if number < MAX_MOMENTS or wait is waits[-1]:
-            findings = past.earliest_unpruned_findings(past.middle_position(wait), wait.end)
-        cause = first_blocking_finding(findings)
-        by_cause.setdefault(cause and key_of_cause(cause), []).append((wait, findings))
+    wait: UnrefusedWait
+    settled: Finding | None
+    later: LaterCause | None
+
+    @property
+    def causes(self) -> tuple[Hashable, Hashable]:
+        return self.settled and key_of_cause(self.settled), self.later and key_of_cause(self.later.cause)
+
+
+def _wait_after(last: StoredEvent, waits: list[UnrefusedWait]) -> UnrefusedWait:
+    """Return the wait that follows the `last` event of an item, or else the item's last wait."""
+    return next((each for each in waits if each.since.position >= last.position), waits[-1])
+
+
+def _settled_findings(wait: UnrefusedWait, past: PastJob) -> list[Finding]:
+    return past.earliest_unpruned_findings(past.settled_position(wait), wait.end)
+
+
+def _describe_waits_without_refusal(
+    waits: list[UnrefusedWait], findings: list[Finding], past: PastJob, audience: Audience
+) -> Iterator[str]:
+    """Describe waits in which nothing rejected the job, once for each cause. `findings` are the item's."""
 
     def duration_us(wait: UnrefusedWait) -> int:
         return (past.excerpt.end_time if wait.end is None else wait.end.at) - wait.since.at
 
-    clauses = []
-    for alike in by_cause.values():
-        last, findings = alike[-1]
-        waited = (
-            _waited_clause(sum(duration_us(wait) for wait, _ in alike), has_ended=last.end is not None)
-            or "not started"
-        )
-        cause = first_blocking_finding(findings)
-        clauses.append(f"{waited}: {audience.render(cause.summary)}" if cause and cause.summary else waited)
-        if (
-            cause
-            and cause.code == Code.SCHEDULING_GATES
-            and last.end
-            and last.end.type == ev.PodUpdated.__name__
-            and not last.is_last
-        ):
-            clauses.append("then the gates were removed")
-        elif cause is not None and cause.needs_change and last.end is not None:
-            ended = EndedWait(cause, last.since, last.since.at, last.end, has_passed=False)
-            if reason := _describe_operations(operations_that_ended(ended, past), audience):
-                clauses.append(f"that wait ended after {reason}")
-    every = [each for alike in by_cause.values() for each in alike]
-    return clauses, max(
-        every, key=lambda each: (each[0].is_last, duration_us(each[0]), each[0].since.position)
-    )[1]
+    by_causes: dict[Hashable, list[_ExaminedWait]] = {}
+    settled = later = None
+    for number, wait in enumerate(waits):
+        if number < MAX_MOMENTS or wait is waits[-1]:
+            settled = first_blocking_finding(_settled_findings(wait, past))
+            later = past.cause_in_middle_of(wait)
+        examined = _ExaminedWait(wait, settled, later)
+        by_causes.setdefault(examined.causes, []).append(examined)
+    main = max(waits, key=lambda each: (each.is_last, duration_us(each), each.since.position))
+    for alike in by_causes.values():
+        wait, settled, later = alike[-1]
+        length = sum(duration_us(each.wait) for each in alike)
+        waited = _waited_clause(length, has_ended=wait.end is not None) or "not started"
+        yield f"{waited}: {audience.render(settled.summary)}" if settled and settled.summary else waited
+        if later is None:
+            continue
+        told = [settled, first_blocking_finding(findings)] if wait is main else [settled]
+        if any(_is_news(later.cause, each, audience, is_present=wait.end is None) for each in told):
+            yield _describe_later_cause(later, settled, audience)
+        yield from _end_of_unrefused_wait(wait, later.cause, past, audience)
+
+
+def _is_news(cause: Finding, told: Finding | None, audience: Audience, *, is_present: bool) -> bool:
+    """Return True if `cause` differs from the cause `told`. In the present, other figures count, too."""
+    if told is None or key_of_cause(cause) != key_of_cause(told):
+        return True
+    return is_present and audience.render(cause.sentence) != audience.render(told.sentence)
+
+
+def _end_of_unrefused_wait(
+    wait: UnrefusedWait, cause: Finding, past: PastJob, audience: Audience
+) -> Iterator[str]:
+    if wait.end is None:
+        return
+    if cause.code == Code.SCHEDULING_GATES and wait.end.type == ev.PodUpdated.__name__ and not wait.is_last:
+        yield "then the gates were removed"
+    elif cause.needs_change:
+        ended = EndedWait(cause, wait.since, wait.since.at, wait.end, has_passed=False)
+        if reason := _describe_operations(operations_that_ended(ended, past, {}), audience):
+            yield f"that wait ended after {reason}"
+
+
+def _describe_later_cause(later: LaterCause, settled: Finding | None, audience: Audience) -> str:
+    """Return a line with its time. It does not repeat the summary of the `settled` cause."""
+    cause = later.cause
+    if settled is not None and settled.summary == cause.summary and cause.facts:
+        return _dated_line(later.at, "; ".join(map(audience.render, cause.facts)))
+    return _dated_line(later.at, audience.render(cause.sentence))
+
+
+def _dated_line(at: int, words: str) -> str:
+    return f"as of {rfc3339(at)}, {words}"
 
 
 def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int) -> str:
@@ -303,22 +383,13 @@ def _describe_operations(operations: list[Operation], audience: Audience) -> str
     return " and ".join(dict.fromkeys(render_operation(each, audience).summary for each in operations))
 
 
-def _describe_releases(wait: StoryStep, end: StoredEvent, rivals: Rivals) -> Phrase:
-    """Name the jobs that freed capacity after the last rejection, or just before a stale rejection."""
-    refusal = wait.last_refusal
-    releases = [each for each in rivals.releases if each.position > refusal.position]
-    if not wait.attempt_count:
-        if not releases:
-            releases = [each for each in rivals.releases if end.at - each.at <= STALE_REFUSAL_US]
-        newest = max((each.at for each in releases), default=0)
-        if end.at - newest > LONGEST_REACTION_US:
-            return ()
-        releases = [each for each in releases if newest - each.at <= _TOGETHER_US]
-    amounts = Counter[str]()
-    for each in releases:
-        amounts[each.job] += each.amount
-    if not amounts:
-        return ()
-    more = f" and {len(amounts) - 1} more" if len(amounts) > 1 else ""
-    freed = "quota" if wait.stage is Stage.QUEUE else "room"
-    return Ref.parse(amounts.most_common(1)[0][0]), f"{more} freed {freed}"
+def _last_releases(wait: StoryStep, end: StoredEvent, releases: list[Release]) -> list[Release]:
+    """Return the releases after the last rejection, or those just before a stale rejection."""
+    recent = [each for each in releases if each.position > wait.last_refusal.position]
+    if wait.attempt_count:
+        return recent
+    recent = recent or [each for each in releases if end.at - each.at <= STALE_REFUSAL_US]
+    newest = max((each.at for each in recent), default=0)
+    if end.at - newest > LONGEST_REACTION_US:
+        return []
+    return [each for each in recent if newest - each.at <= _TOGETHER_US]

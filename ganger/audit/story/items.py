@@ -29,7 +29,7 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
     details: str | UnsetType = UNSET
     """For a wait, the words of its first rejection, and the names of some jobs that were in its way."""
     findings: tuple[ShownFinding, ...] | UnsetType = UNSET
-    """For a wait or a failure, what `why` finds at that time. Empty if that time was pruned."""
+    """For a wait or a failure, what `why` finds when it has settled. Empty if that time was pruned."""
 
     @property
     def facts(self) -> tuple[str, ...]:

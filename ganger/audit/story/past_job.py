@@ -16,11 +16,12 @@ from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Blame
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
+from ganger.domain.findings.endless_jobs import EndlessJobs
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -51,6 +52,9 @@ MAX_MOMENTS: Final = 25
 
 _MAX_BLAMED_WAITS: Final = 3
 """A search for changes is costly, so only the last waits of the newest life get a search."""
+
+_SETTLING_US: Final = SECOND
+"""A wait without a rejection has its findings from so long after its beginning."""
 
 _RIVAL_FINDERS: Final = {Stage.QUEUE: rivals_in_kueue, Stage.SCHEDULING: rivals_on_nodes}
 
@@ -84,6 +88,13 @@ class _KnownCause(NamedTuple):
     position: int
     cause: Finding
     reasons: KnownReasons
+
+
+class LaterCause(NamedTuple):
+    """What blocked a job at the time `at`, after its wait had settled."""
+
+    at: int
+    cause: Finding
 
 
 class PastJob:
@@ -276,49 +287,69 @@ class PastJob:
         is_retained = end is None or end.position > self.first_state
         return self.findings_at(max(position, self.first_state) if is_retained else position)
 
-    def middle_position(self, wait: UnrefusedWait) -> int:
-        """Return the log position halfway through a wait, or the last position if it has not ended.
+    def settled_position(self, wait: UnrefusedWait) -> int:
+        """Return the position at which a wait has settled: the other Pods of a gang may follow at once."""
+        last = self.excerpt.last_position if wait.end is None else wait.end.position - 1
+        settled = self.excerpt.cluster.log.position_at(wait.since.at + _SETTLING_US)
+        return min(max(settled, wait.since.position), last)
 
-        The start of the wait would mislead: the other Pods of a gang may be created just after it.
-        """
+    def middle_position(self, wait: UnrefusedWait) -> int:
+        """Return the log position halfway through a wait, or the last position if it has not ended."""
         if wait.end is None:
             return self.excerpt.last_position
         middle = self.excerpt.cluster.log.position_at((wait.since.at + wait.end.at) // 2)
         return min(max(middle, wait.since.position), wait.end.position - 1)
 
     def findings_of_step(self, step: StoryStep) -> list[Finding]:
-        """Return the findings at the step's start, or soon after, since status reports can lag."""
-        if (position := self._first_position_with_cause(step)) is not None:
+        """Return the findings of the moment at which a step has settled. No later event changes them."""
+        if (position := self._first_position_with_cause(step, step.settling_runs)) is not None:
             return self.findings_at(position)
         return self.earliest_unpruned_findings(
             step.runs[0].settled, step.end if step.stage else step.first_event
         )
 
-    def findings_of_wait(self, wait: StoryStep) -> list[Finding]:
-        """Return the findings of a wait. If it lasts, its cause names the endless jobs in the way."""
-        findings = self.findings_of_step(wait)
-        cause = first_blocking_finding(findings)
-        if wait.end is not None or cause is None or not cause.needs_test_of_waiting:
-            return findings
+    def late_cause_of(self, wait: StoryStep) -> LaterCause | None:
+        """Return the cause of a wait if it was not yet found when the wait settled."""
+        settled = first_blocking_finding(self.findings_of_step(wait))
+        if settled is not None and key_of_cause(settled) == wait.key:
+            return None
+        position = self._first_position_with_cause(wait, wait.early_runs)
+        return None if position is None else self._later_cause_at(position)
+
+    def cause_in_middle_of(self, wait: UnrefusedWait) -> LaterCause | None:
+        """Return the cause halfway through a wait, or at the end of the excerpt if the wait lasts."""
+        position = max(self.middle_position(wait), self.settled_position(wait))
+        is_retained = wait.end is None or wait.end.position > self.first_state
+        return self._later_cause_at(max(position, self.first_state)) if is_retained else None
+
+    def _later_cause_at(self, position: int) -> LaterCause | None:
+        cause = first_blocking_finding(self.findings_at(position))
+        return None if cause is None else LaterCause(self.time_at(position), cause)
+
+    def time_at(self, position: int) -> int:
+        """Return the time of the State that `case_at` has for a position."""
+        log = self.excerpt.cluster.log
+        position = self._only_moment or position
+        event = next(log.search_positions([position]), None)
+        return log.head_before_start().at if event is None else event.at
+
+    def endless_jobs_at_end(self) -> EndlessJobs | None:
+        """Return the endless jobs that keep the job stuck at the end of the excerpt, or None."""
         from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
 
         latest = self.findings_at(self.excerpt.last_position)
         case = self.case_at(self.excerpt.last_position)
         if case is None or not latest:
-            return findings
-        endless = None
+            return None
         try:
             with left_out_if_unreadable():
-                endless = endless_jobs_in_the_way(case, latest)
+                return endless_jobs_in_the_way(case, latest)
         except PluginError:
-            return findings  # the blame of this wait reports the plugin
-        if endless is None:
-            return findings
-        explained = cause.with_clauses_after_first([endless.describe(), RESTART_POLICY_ADVICE])
-        return [explained if each is cause else each for each in findings]
+            return None  # the blame of the wait reports the plugin
+        return None
 
-    def _first_position_with_cause(self, step: StoryStep) -> int | None:
-        for run in step.runs[:3]:
+    def _first_position_with_cause(self, step: StoryStep, runs: Sequence[EventRun]) -> int | None:
+        for run in runs:
             cause = first_blocking_finding(self.findings_at(run.settled))
             if cause and key_of_cause(cause) == step.key:
                 return run.settled
@@ -348,7 +379,7 @@ class PastJob:
             return self.middle_position(step.unrefused[-1])
         if step.end is None:
             return self.excerpt.last_position
-        return self._first_position_with_cause(step) or step.runs[0].settled
+        return self._first_position_with_cause(step, step.early_runs) or step.runs[0].settled
 
     def may_have_begun_earlier(self, wait: StoryStep) -> bool:
         """Return True if the wait may have begun before the start of the log or of the excerpt."""

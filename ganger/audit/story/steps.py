@@ -23,6 +23,7 @@ from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.workloads.lives.pod_life import LifeStage
+from ganger.history.history import MAX_PAUSE_US
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS
@@ -89,6 +90,18 @@ class StoryStep:
     def main_run(self) -> EventRun:
         """Return the run that represents the step: a scheduler's or queue's refusal, else the first."""
         return next((run for run in self.runs if run.is_scheduler_or_queue_refusal), self.runs[0])
+
+    @property
+    def settling_runs(self) -> list[EventRun]:
+        """Return the runs that may give the step its findings. Other programs take a moment to agree."""
+        if isinstance(self.runs[0].payloads[0], ev.GroupAttempted):
+            return self.runs[:1]
+        return [run for run in self.early_runs if run.first.at - self.first_event.at <= MAX_PAUSE_US]
+
+    @property
+    def early_runs(self) -> list[EventRun]:
+        """Return the runs in which the cause of a wait is looked for."""
+        return self.runs[:3]
 
     @property
     def last_refusal(self) -> StoredEvent:

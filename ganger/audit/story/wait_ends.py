@@ -2,7 +2,7 @@
 
 The checks of `why` decide this on the logged States, so no kind of object needs a rule of its own. Only if
 they see the obstacle until the end, a change is chosen by its object: one that the cause names, or a node
-that the job could use.
+that the job got. Of the operation to which that change belongs, `credit.py` keeps what the job needed.
 """
 
 from bisect import bisect_left
@@ -10,6 +10,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from msgspec import structs
+
+from ganger.audit.story.credit import Placement, is_of_unused_node, needed_changes
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.steps import key_of_cause
 from ganger.domain.describing.operations import join_changes
@@ -23,6 +26,7 @@ from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.recent_versions import RecentVersions
 from ganger.history.writes import Write, read_writes
 from ganger.store.chain import StoredEvent
+from ganger.why.blame.undoing import OBJECT_ACTIONS, UndoneCopies
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 
@@ -44,9 +48,9 @@ class EndedWait(NamedTuple):
 
 
 def operations_that_ended(
-    wait: EndedWait, past: PastJob, usable_nodes: Collection[str] = ()
+    wait: EndedWait, past: PastJob, placement: Placement, usable_nodes: Collection[str] = ()
 ) -> list[Operation]:
-    """Return the operations of the write that ended `wait`; none if something else did, as a job's end."""
+    """Return the needed parts of the operations that ended `wait`; none if a job's end or the like did."""
     last = None if past.is_snapshot else past.case_at(wait.end.position - 1)
     if last is None:
         return []
@@ -63,13 +67,64 @@ def operations_that_ended(
     if not _is_blocked(wait, past, wait.end.position - 1, wait.end.at):
         changes = _changes_that_unblocked(wait, past, writes)
     elif wait.has_passed:
-        changes = _last_helpful_changes(
-            wait, writes, named | {Ref("Node", "", each) for each in usable_nodes}
-        )
+        nodes = {Ref("Node", "", each) for each in placement or usable_nodes}
+        others = {each for each in named if not placement or each.kind != "Node"}
+        changes = _last_helpful_changes(wait, writes, nodes | others)
     else:
         return []
+    if not changes:
+        return []
     every = {each.identity: each for write in all_writes for each in write.changes}
-    return [each for each in join_changes(every.values()) if any(one in changes for one in each.changes)]
+    operations = join_changes(every.values())
+    needed = {each.identity for each in _needed_with(changes, operations, wait, past, placement)}
+    parts = ((each, tuple(one for one in each.changes if one.identity in needed)) for each in operations)
+    return [structs.replace(operation, changes=part) for operation, part in parts if part]
+
+
+def _needed_with(
+    last: Sequence[Change],
+    operations: Sequence[Operation],
+    wait: EndedWait,
+    past: PastJob,
+    placement: Placement,
+) -> Sequence[Change]:
+    """Return what the job needed of the operations of the `last` changes, and of later changes of its nodes.
+
+    A node that already has a Pod of the job cannot be tested, since that Pod would stay there on the copy.
+    """
+    joined = [one for each in operations if any(one in last for one in each.changes) for one in each.changes]
+    unused = [each for each in joined if is_of_unused_node(each, placement)]
+    likely = [each for each in joined if not is_of_unused_node(each, placement)]
+    of_own_nodes = [each for each in likely if each.kind == "Node" and each.ref.name in placement]
+    evident = [each for each in likely if each in last] + of_own_nodes
+    case = past.case_at(wait.end.position - 1)
+    can_be_undone = all(each.action in OBJECT_ACTIONS for each in joined)
+    if case is None or not can_be_undone or (len(likely) == 1 and not unused):
+        return evident
+    occupied = {node for node, pods in placement.items() if any(pod.node for pod in pods)}
+    certain = [each for each in of_own_nodes if each.ref.name in occupied]
+    testable = [each for each in likely if each.kind != "Node" or each.ref.name not in occupied]
+    if unused:  # the job may have preferred a node that came later
+        testable += _later_changes_of_nodes(operations, joined, placement.keys() - occupied)
+    copies = UndoneCopies(replace(case, now=wait.end.at), [*unused, *testable])
+
+    def is_blocked_without(changes: list[Change]) -> bool:
+        copy = copies.case_without(changes)
+        return copy is None or _has_obstacle(wait, copy)
+
+    needed = needed_changes(unused, testable, is_blocked_without)
+    return evident if needed is None else [*certain, *needed]
+
+
+def _later_changes_of_nodes(
+    operations: Sequence[Operation], joined: Sequence[Change], nodes: Collection[str]
+) -> list[Change]:
+    """Return the other changes that may have improved `nodes`, since the first of the `joined` changes."""
+    first = min(each.position for each in joined)
+    known = {each.identity for each in joined}
+    changes = (one for each in operations for one in each.changes if one.identity not in known)
+    of_nodes = (each for each in changes if each.kind == "Node" and each.ref.name in nodes)
+    return [each for each in of_nodes if each.position > first and _can_help(each)]
 
 
 def _changes_that_unblocked(wait: EndedWait, past: PastJob, writes: Sequence[Write]) -> Sequence[Change]:
@@ -88,9 +143,11 @@ def _changes_that_unblocked(wait: EndedWait, past: PastJob, writes: Sequence[Wri
 def _is_blocked(wait: EndedWait, past: PastJob, position: int, now: int) -> bool:
     """Whether the job has its obstacle at a position. With one `now`, a backoff cannot end between two."""
     case = past.case_at(position)
-    if case is None:
-        return False
-    for finding in _fresh_findings(replace(case, now=now)):
+    return case is not None and _has_obstacle(wait, replace(case, now=now))
+
+
+def _has_obstacle(wait: EndedWait, case: Case) -> bool:
+    for finding in _fresh_findings(case):
         lacks_room = wait.has_passed and finding.stage is wait.cause.stage and finding.shortage is not None
         if finding.is_blocking and (lacks_room or key_of_cause(finding) == key_of_cause(wait.cause)):
             return True

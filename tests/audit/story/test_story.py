@@ -194,7 +194,24 @@ def test_story_splits_waits_without_attempt_by_cause(world):
     world.apply(member("b"), wait=5)
     assert world.texts()[2] == (
         "2 Pods were created (over 10m); waited 10m: it has too few Pods; "
+        "as of 2026-01-01T00:00:00Z, 1 of 2 members exist; "
         "waited 1m: 1 of its 2 Pods has scheduling gates; then the gates were removed"
+    )
+
+
+def test_an_endless_pod_that_came_after_the_attempt_has_a_line_with_its_time(world):
+    world.apply(node("n", cpu="2"), pod("holder", cpu="1", restartPolicy="Never"), wait=10)
+    world.apply(group("g", 2), member("a"), member("b"), wait=50)
+    world.apply(pod("latecomer", cpu="1", node="n"))
+    world.delete(POD, "holder", wait=60)
+    wait = world.story().items[-1]
+    assert "latecomer" not in wait.findings[0].text
+    assert wait.facts[-2:] == (
+        (
+            "as of 2026-01-01T00:02:00Z, Pod default/latecomer is in the way, "
+            "and does not end (restartPolicy: Always)"
+        ),
+        "by default, Pods run until they are deleted; give batch Pods restartPolicy: Never",
     )
 
 

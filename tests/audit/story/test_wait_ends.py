@@ -164,3 +164,69 @@ def test_pods_are_created_after_a_change_of_their_quota(tmp_path, changes, words
         (hidden,) = endings(cluster, "Job/team/train", lambda subject: not subject.endswith("/cap"))
     assert "cap" not in hidden
     assert "8" not in hidden
+
+
+def gang_of(*names):
+    return group("g", len(names)), *(trainer(each, group="g") for each in names)
+
+
+NEEDLESS_NODES = {
+    "too small": worker("w0", cpu="500m"),
+    "tainted": worker("w0", taints=[TAINT]),
+    "cordoned": worker("w0", unschedulable=True),
+}
+
+
+@pytest.mark.parametrize("needless", NEEDLESS_NODES.values(), ids=NEEDLESS_NODES)
+def test_a_node_that_the_gang_could_not_use_gets_no_credit(sqlite_store, needless):
+    live = Live(sqlite_store).apply(worker("w1"), *gang_of("a", "b", "c")).settle()
+    live.apply(needless).settle().apply(worker("w2"), worker("w3")).settle()
+    assert endings(live.cluster, GANG)[-1] == "it started after 2 nodes with pool=train were created: w[2-3]"
+
+
+@pytest.mark.parametrize("names", [("w2", "w3", "w4"), ("w4", "w3", "w2")])
+def test_of_equal_new_nodes_only_the_used_node_gets_credit(sqlite_store, names):
+    live = Live(sqlite_store).apply(worker("w1"), *gang_of("a", "b")).settle().wait(60)
+    live.apply(*map(worker, names)).settle()
+    (used,) = {each.node for each in live.cluster.state.pods.values()} - {"w1"}
+    assert endings(live.cluster, GANG) == [f"it started after node {used} was created"]
+
+
+def test_a_new_node_that_another_job_took_gets_no_credit(sqlite_store):
+    live = Live(sqlite_store).apply(worker("w1"), trainer("old")).settle().apply(trainer("a")).settle()
+    live.wait(60).apply(worker("w2"), trainer("thief", node="w2"))
+    live.delete("Pod/default/old", grace=0).settle()
+    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed room"]
+
+
+def test_of_two_fields_of_one_write_only_the_needed_field_gets_credit(sqlite_store):
+    live = Live(sqlite_store).apply(worker("w1", pool="serve"), trainer("a")).settle().wait(60)
+    live.apply(worker("w1", note="b")).settle()
+    assert endings(live.cluster, "Pod/default/a") == [
+        "it started after node w1 went from pool=serve to pool=train"
+    ]
+
+
+def test_a_job_that_ended_on_an_unused_node_gets_no_credit(sqlite_store):
+    halves = [pod(name, cpu="500m", node="w1") for name in ("gone", "stays")]
+    live = Live(sqlite_store).apply(worker("w1"), worker("w2"), *halves, trainer("old", node="w2"))
+    live.apply(trainer("a")).settle().wait(60)
+    live.delete("Pod/default/gone", "Pod/default/old", grace=0).settle()
+    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed room"]
+
+
+@pytest.mark.parametrize(("cpu", "freers"), [("3", "Pod large"), ("4", "Pod large and 1 more")])
+def test_a_job_whose_room_was_left_over_gets_no_credit(sqlite_store, cpu, freers):
+    running = pod("small", cpu="1", node="w1"), pod("large", cpu="3", node="w1")
+    live = Live(sqlite_store).apply(worker("w1", cpu="4"), *running, pod("a", cpu=cpu)).settle().wait(60)
+    live.delete("Pod/default/small", "Pod/default/large", grace=0).settle()
+    assert endings(live.cluster, "Pod/default/a") == [f"it started after {freers} freed room"]
+
+
+@pytest.mark.parametrize("scheduler", ["default-scheduler", "volcano", "own"])
+@pytest.mark.parametrize("other", [worker("w2"), worker("w2", cpu="500m")], ids=["unused", "too small"])
+@pytest.mark.parametrize("order", [1, -1])
+def test_recorded_start_is_credited_to_the_node_that_the_pod_got(tmp_path, scheduler, other, order):
+    changes = added(*(other, worker("w3"))[::order])
+    ending = recorded_wait(tmp_path, [], changes, schedulerName=scheduler)
+    assert ending == "it started after node w3 was created"
