@@ -1,19 +1,23 @@
 """Reads the short forms in which a test can give objects and their keys to a cluster."""
 
 from collections.abc import Iterable, Iterator, Sequence, ValuesView
-from typing import Any, cast
+from typing import Any, TypeAlias, cast
 
+from ganger.domain.admission.given_objects import ManifestOrModel
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import kind_named
 from ganger.questions.settings import DEFAULT_NAMESPACE
 
+Manifests: TypeAlias = "ManifestOrModel | Iterable[Manifests]"
+"""One object, or a list of objects that may contain further lists."""
 
-def as_flat_list(manifests: object) -> list[Any]:
-    """Return one manifest, or the manifests in a list that may contain further lists, as one list."""
+
+def as_flat_list(manifests: Manifests) -> list[Any]:
+    """Return the objects as one list. Any other value counts as an object, so that admission refuses it."""
     is_collection = isinstance(manifests, Sequence | Iterator | ValuesView) and not isinstance(manifests, str)
     if not is_collection:
         return [manifests]
-    return [manifest for each in cast(Iterable[object], manifests) for manifest in as_flat_list(each)]
+    return [manifest for each in cast(Iterable[Manifests], manifests) for manifest in as_flat_list(each)]
 
 
 def with_namespace(kind: str, key: str) -> str:

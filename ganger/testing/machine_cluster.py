@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import Kind, kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event
 from ganger.library.cluster_questions import ClusterQuestions
-from ganger.testing.arguments import as_flat_list, with_namespace
+from ganger.testing.arguments import Manifests, as_flat_list, with_namespace
 from ganger.testing.manifests import Manifest
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.clocks import VirtualClock
@@ -34,7 +34,7 @@ class MachineCluster(Cluster, ClusterQuestions):
         """Return the cluster's time, in microseconds since 1970."""
         return self.clock.now()
 
-    def apply(self, manifests: Manifest | Sequence[Manifest], **options: Any) -> list[RequestOutcome]:
+    def apply(self, manifests: Manifests, **options: Any) -> list[RequestOutcome]:
         """Create or update objects as `MemoryCluster.apply` does. `options` are those of any Cluster."""
         return super().apply(as_flat_list(manifests), **options)
 

@@ -1,13 +1,12 @@
 """A cluster in memory: admission, kubelet, controllers and scheduler, without a store."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from itertools import count
 from typing import Any, Self
 
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.admission.given_objects import ManifestOrModel
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import SCHEDULER, USER
@@ -18,7 +17,7 @@ from ganger.domain.state.pre_bind import binding_outcome_events
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.testing.arguments import as_flat_list, with_namespace
+from ganger.testing.arguments import Manifests, as_flat_list, with_namespace
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker import kubelet, podgc
@@ -31,7 +30,7 @@ from ganger.worker.object_views import as_admission_object, record_of
 class MemoryCluster(MemoryLog):
     """An in-memory test cluster with admission, kubelet, controllers and scheduler. Uids count from 1."""
 
-    def __init__(self, *manifests: ManifestOrModel) -> None:
+    def __init__(self, *manifests: Manifests) -> None:
         self._uids = count(1)
         super().__init__()
         self.kubelet = kubelet.Kubelet(self.state)
@@ -60,7 +59,7 @@ class MemoryCluster(MemoryLog):
         record = record_of(self.state, kind, with_namespace(kind, key))
         return None if record is None else as_admission_object(record, self.manifest_at(record.manifest))
 
-    def apply(self, manifests: Sequence[ManifestOrModel]) -> list[RequestOutcome]:
+    def apply(self, manifests: Manifests) -> list[RequestOutcome]:
         """Create or update objects as one batch. Raises a Refused, and changes nothing, if one is refused."""
         batch = self._new_batch()
         outcomes = [batch.apply(manifest, namespace=None) for manifest in as_flat_list(manifests)]

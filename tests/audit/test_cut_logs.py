@@ -3,9 +3,11 @@
 from contextlib import closing
 from typing import NamedTuple
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from ganger import decide
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.story import build_story_page
@@ -14,6 +16,7 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.history.attempts import attempts_of
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.history import MAX_PAUSE_US
+from support.commands.cli_world import MemoryCluster
 from support.objects.build import group, node, pod
 from support.running.advising import Advising, bound, refused
 from support.running.live_cluster import Live
@@ -158,3 +161,23 @@ def test_later_events_change_no_finding(tmp_path_factory, kind, steps, share):
         whole = past_of(world.cluster)
     for cut in cuts:
         assert_stays(cut, whole)
+
+
+@pytest.mark.parametrize("meanwhile", [node("n2", gpu=4), pod("late", gpu=2, node="n1")], ids=["node", "pod"])
+def test_an_attempt_has_the_findings_of_its_snapshot(tmp_path, meanwhile):
+    def causes(folder, between):
+        folder.mkdir()
+        world = MemoryCluster(folder)
+        with closing(world.store):
+            cluster = world.cluster
+            world.apply(node("n1", gpu=4), pod("holder", gpu=2, node="n1"), group("g", 1))
+            world.apply(pod("g-0", gpu=4, group="g"))
+            decision = decide(cluster.state, world.clock.now())
+            world.apply(*between)
+            cluster.commit(decision)
+            story = build_story_page(Excerpt(cluster, Ref.parse(JOBS[0])))
+            examiner = WaitExaminer(cluster, None)
+            (rejection,) = find_rejections(cluster, RejectionFilter(), examiner=examiner).items
+            return story.items[-1].findings[0].text, rejection.cause.text
+
+    assert causes(tmp_path / "raced", [meanwhile]) == causes(tmp_path / "alone", [])

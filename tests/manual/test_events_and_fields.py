@@ -13,7 +13,6 @@ from ganger.cli.main import ganger as command_line
 from ganger.cli.verification import Verification
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
-from ganger.history.history import HistoryEntry
 from ganger.plan.job_sets import GoalRun
 from ganger.plan.plan import CapacityPlan, GoalRecordedWaits
 from ganger.replay.steps import Step
@@ -46,7 +45,7 @@ ANSWERS = {
     "db size": ["StoreSize"],
 }
 """The structs of each command's section."""
-WITHOUT_A_ROUTE = (HistoryEntry, CapacityPlan, GoalRun, GoalRecordedWaits, StoreSize, Verification, Step)
+WITHOUT_A_ROUTE = (CapacityPlan, GoalRun, GoalRecordedWaits, StoreSize, Verification, Step)
 BASES = {"Explanation": "Brief", "GoalRun": "RunFigures", "GoalRecordedWaits": "RecordedWaits"}
 
 

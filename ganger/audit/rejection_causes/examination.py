@@ -11,7 +11,7 @@ from collections.abc import Hashable
 from typing import Final, NamedTuple
 
 from ganger.audit.rejection_items import RejectionCause
-from ganger.audit.story.past_job import PastCases
+from ganger.audit.story.past_job import PastCases, as_its_attempt_saw_it
 from ganger.audit.story.steps import key_of_cause
 from ganger.domain.findings.codes import Trait, codes_with
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
@@ -171,6 +171,7 @@ def _examine(cases: PastCases, rejection: LoggedRejection, position: int) -> Exa
     if case is None:
         return _to_examination(position, ref, ref, _NO_CAUSE)
     with CheckGuard(ref) as guard:
+        case = as_its_attempt_saw_it(case)
         job = _job_of(case)
         if rejection.stage is Stage.QUEUE and job.kind not in REPEATING_KINDS:
             of_owner = Case(case.cluster, case.state, case.now, job)

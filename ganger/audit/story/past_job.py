@@ -24,6 +24,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, f
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.workloads.lives.runs import JobLife
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
@@ -45,6 +46,7 @@ from ganger.why.checks.shortage.holders import Occupants
 from ganger.why.checks.shortage.record import with_holders
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
 from ganger.worker.object_views import record_of
 
 MAX_MOMENTS: Final = 25
@@ -80,6 +82,28 @@ class PastCases:
             return Case(cluster, state, state.at, ref).with_foreign_pods_queued()
         members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
         return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
+
+
+def as_its_attempt_saw_it(case: Case) -> Case:
+    """Return `case`, or if its last event is a rejection, the Case on the snapshot of that attempt.
+
+    They differ if other events were committed while the attempt was being decided.
+    """
+    cluster, position = case.cluster, case.state.position
+    start = cluster.log.position_before_start()
+    if position <= start:
+        return case
+    event = cluster.event(position)
+    attempt = event.payload
+    if not isinstance(attempt, ev.GroupAttempted) or attempt.outcome != "unschedulable":
+        return case
+    has_missed_events = start <= attempt.snapshot < position - 1
+    if not has_missed_events:
+        return case
+    at_once = [structs.replace(event, position=attempt.snapshot + 1)]
+    state = fold(cluster.state_at(attempt.snapshot), at_once)
+    copy = ClusterCopy(cluster, at_once, state, SubjectIndex())
+    return Case(copy, state, case.now, case.ref).with_foreign_pods_queued()
 
 
 class _KnownCause(NamedTuple):
@@ -230,7 +254,7 @@ class PastJob:
             self._findings[position] = []
             if (case := self.case_at(position)) is not None:
                 with left_out_if_unreadable():
-                    self._findings[position] = _findings_with_holders(case)
+                    self._findings[position] = _findings_with_holders(as_its_attempt_saw_it(case))
         return self._findings[position]
 
     def cause_at(self, position: int) -> Finding | None:
