@@ -44,8 +44,8 @@ class WrongPath(NotFound):
 class UnknownPath(WrongPath):
     """No route takes the path."""
 
-    def __init__(self) -> None:
-        super().__init__(_NO_ROUTE)
+    def __init__(self, message: str = _NO_ROUTE) -> None:
+        super().__init__(message)
 
 
 class MethodNotAllowed(Refused):

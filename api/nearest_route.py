@@ -55,20 +55,31 @@ class _Named(NamedTuple):
         return "/".join(filter(None, self))
 
 
-async def find_nearest_path(path: str, routes: QueryParameters, locate: Locate) -> Suggestion | None:
-    """Return what `path` most likely means; None if nothing is near."""
+async def find_nearest_path(
+    path: str, routes: QueryParameters, locate: Locate, namespace: str = ""
+) -> Suggestion | None:
+    """Return what `path` most likely means; None if nothing is near. `namespace` is that of the query."""
     if len(path) > _MAX_PATH_LENGTH:
         return None
     fixed = sorted(each for each in routes if "{" not in each.replace(_POSITION, ""))
+    path = _with_root_corrected(path)
     below_root = _ANY_ROOT.sub("", path)
-    if _is_of_kubernetes(path):  # a kind that is not served is no misspelling
-        corrected = _correct_spelling(API_ROOT + below_root, fixed, at_least=1) if below_root else None
-    else:
+    corrected = _correct_spelling(API_ROOT + below_root, fixed, at_least=1) if below_root else None
+    if path.startswith(f"{_PAGES_ROOT}/"):
+        corrected = _correct_spelling(path, fixed) or corrected
+    # A kind that is not served is no misspelling.
+    if corrected is None and not _is_of_kubernetes(path):
         corrected = _correct_spelling(path, fixed) or _correct_spelling(API_ROOT + below_root, fixed)
     if corrected is not None:
         return Suggestion(corrected)
     words = [word for word in below_root.split("/") if word]
-    return await _suggest_for_object(path, words, routes, locate) if words else None
+    return await _suggest_for_object(path, words, routes, locate, namespace) if words else None
+
+
+def _with_root_corrected(path: str) -> str:
+    first, slash, rest = path.removeprefix("/").partition("/")
+    is_root = _similarity(first, "ganger") >= _MIN_SIMILARITY_OF_KIND
+    return f"/ganger{slash}{rest}" if is_root else path
 
 
 def _is_of_kubernetes(path: str) -> bool:
@@ -104,7 +115,7 @@ def _nearest_word(word: str, known: Iterable[str], at_least: float = _MIN_SIMILA
 
 
 async def _suggest_for_object(
-    path: str, words: list[str], routes: QueryParameters, locate: Locate
+    path: str, words: list[str], routes: QueryParameters, locate: Locate, namespace: str
 ) -> Suggestion | None:
     """Read `words` as the name of an object, with or without a question about it."""
     question, rest = _split_question(words, routes)
@@ -119,7 +130,7 @@ async def _suggest_for_object(
     is_namespace = find_kind(given.kind) is NAMESPACE
     if is_namespace and "namespace" in routes.get(f"{API_ROOT}/{question}", ()):
         return Suggestion(f"{API_ROOT}/{question}", f"namespace={given.name}")
-    named = await _complete(given, locate)
+    named = await _complete(given._replace(namespace=given.namespace or namespace), locate)
     if named is None:
         return None
     if question and question not in _OF_OBJECTS:
@@ -140,7 +151,7 @@ def _split_question(words: list[str], routes: QueryParameters) -> tuple[str, lis
 
 def _parse_name(words: list[str]) -> _Named | None:
     match words:
-        case [first, namespace, kind, name] if _nearest_word(first, [NAMESPACE.plural]):
+        case [first, namespace, kind, name] if _is_word_for_namespaces(first):
             return _Named(_correct_kind(kind) or kind, namespace, name)
         case [first, namespace, name] if find_kind(first) is NAMESPACE:
             return _Named("", namespace, name)
@@ -156,6 +167,10 @@ def _parse_name(words: list[str]) -> _Named | None:
             return _Named("", "", name)
         case _:
             return None
+
+
+def _is_word_for_namespaces(word: str) -> bool:
+    return find_kind(word) is NAMESPACE or bool(_nearest_word(word, [NAMESPACE.plural]))
 
 
 def _is_known_kind(word: str) -> bool:

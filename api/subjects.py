@@ -16,6 +16,7 @@ from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.kinds import POD_GROUP, Kind, find_kind, kind_named
 from ganger.domain.state.state import State
 from ganger.history.lookup.made_by import is_workload_kind
+from ganger.history.lookup.named_jobs import JobFinder, NameMatch
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import Moment
 from ganger.questions.errors import WrongUse
@@ -35,6 +36,17 @@ def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
 def parse_history_kind(text: str, *, namespaced: bool) -> Kind:
     """Return the Kind like `parse_path_kind`, but also a kind that is only recorded, such as a quota."""
     return _require_scope(find_recorded_kind(text) or _kind_in_path(text, namespaced), namespaced=namespaced)
+
+
+def find_job_in_path(cluster: Cluster, state: State, named: Ref) -> NameMatch:
+    """Return the job of a path, or what is left of it. Raises NotFound, and WrongPath for an unknown kind."""
+    try:
+        return JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
+    except NotFound as error:
+        is_kind_unknown = error.kind == named.kind and not error.name
+        if is_kind_unknown:
+            raise WrongPath(error.message, kind=error.kind) from error
+        raise
 
 
 def _kind_in_path(text: str, has_namespace: bool) -> Kind:

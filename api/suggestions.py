@@ -3,7 +3,7 @@
 import logging
 from functools import partial
 from typing import Final
-from urllib.parse import quote
+from urllib.parse import parse_qsl, quote, urlencode
 
 from fastapi import FastAPI, Request
 from fastapi.responses import Response
@@ -15,7 +15,7 @@ from ganger.api.concurrency_limits import run_in_question_slot
 from ganger.api.errors import UnknownPath, WrongPath, error_response, unknown_route_error
 from ganger.api.nearest_route import API_ROOT, Suggestion, find_nearest_path
 from ganger.api.subjects import resolve_parameter
-from ganger.api.url_parameters import query_parameter_names
+from ganger.api.url_parameters import query_parameter_names, required_parameter_names
 from ganger.domain.errors import GangerError, NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.questions.named_objects import Purpose
@@ -41,9 +41,10 @@ async def with_suggestion(request: Request, error: WrongPath) -> NotFound:
     path = request.scope["path"]
     routes = _routes_of(request.app)
     parameters = {each.path: query_parameter_names(each) for each in routes}
-    nearest = await find_nearest_path(path, parameters, partial(_locate, request))
-    if nearest is not None and nearest.path != path:
-        advice = f"did you mean {_format_suggestion(request, nearest, routes)}?"
+    namespace = request.query_params.get("namespace", "")
+    nearest = await find_nearest_path(path, parameters, partial(_locate, request), namespace)
+    if nearest and nearest.path != path and (meant := _format_suggestion(request, nearest, routes)):
+        advice = f"did you mean {meant}?"
     elif not isinstance(error, UnknownPath):
         return error
     elif path.startswith("/ganger"):
@@ -81,13 +82,21 @@ async def _locate(request: Request, name: str) -> Ref | None:
         return None
 
 
-def _format_suggestion(request: Request, nearest: Suggestion, routes: list[APIRoute]) -> str:
-    """Write the URL with the request's cluster and query, and with its method if that differs."""
-    parts = (quote(nearest.query, safe="/={}"), request.url.query)
-    query = "&".join(filter(None, parts))
-    url = cluster_prefix_of(request) + quote(nearest.path, safe="/{}") + (f"?{query}" if query else "")
-    taking = (each for each in routes if each.path_regex.match(nearest.path))
+def _format_suggestion(request: Request, nearest: Suggestion, routes: list[APIRoute]) -> str | None:
+    """Write the URL with the request's cluster and query, and with its method if that differs.
+
+    Parameters that the route would refuse are left out. Returns None if the route needs a further parameter.
+    """
+    taking = [each for each in routes if each.path_regex.match(nearest.path)]
     methods = sorted({method for each in taking for method in each.methods or ()})
-    if request.method in methods:
-        return url
-    return f"{'GET' if 'GET' in methods else methods[0]} {url}"
+    method = next(each for each in (request.method, "GET", *methods) if each in methods)
+    route = next(each for each in taking if method in (each.methods or ()))
+    own = parse_qsl(nearest.query)
+    known = set(query_parameter_names(route)).difference(name for name, _ in own)
+    query = [*own, *((name, value) for name, value in request.query_params.multi_items() if name in known)]
+    if not set(required_parameter_names(route)) <= {name for name, _ in query}:
+        return None
+    url = cluster_prefix_of(request) + quote(nearest.path, safe="/{}")
+    if query:
+        url += f"?{urlencode(query, safe='/{}:')}"
+    return url if method == request.method else f"{method} {url}"

@@ -7,6 +7,7 @@ from typing import Annotated
 from fastapi import Path, Query, Request, params
 from fastapi.dependencies.utils import get_flat_params
 from fastapi.routing import APIRoute
+from pydantic.fields import FieldInfo
 
 from ganger.api.access import user_access_of
 from ganger.api.errors import bad_value_error
@@ -132,6 +133,14 @@ async def reject_unknown_parameters(request: Request) -> None:
 
 
 def query_parameter_names(route: APIRoute) -> tuple[str, ...]:
+    return tuple(_query_parameters(route))
+
+
+def required_parameter_names(route: APIRoute) -> list[str]:
+    return [name for name, field in _query_parameters(route).items() if field.is_required()]
+
+
+def _query_parameters(route: APIRoute) -> dict[str, FieldInfo]:
     others = (params.Path, params.Header, params.Cookie)
     found = get_flat_params(route.dependant)
-    return tuple(field.alias for field in found if not isinstance(field.field_info, others))
+    return {field.alias: field.field_info for field in found if not isinstance(field.field_info, others)}

@@ -72,10 +72,10 @@ _MODULES = {
     "read_events": "ganger.library.opening",
 }
 
-_PUBLIC_SUBMODULES = ("asgi", "testing")
+_PUBLIC_SUBMODULES = ("asgi", "models", "testing")
 
 if not TYPE_CHECKING:  # else a type checker would accept any name
-    __all__ = list(_MODULES)
+    __all__ = [name for name in _MODULES if name != "open"]  # a star must not hide Python's own
 
     def __getattr__(name: str) -> object:
         from importlib import import_module

@@ -24,6 +24,7 @@ from ganger.domain.admission import admit
 from ganger.domain.admission.configuration.read import ParsedConfiguration, read_configuration
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, NotFound
+from ganger.domain.kube.alpha_groups import to_stored_version, with_alpha_version_of
 from ganger.domain.kube.kinds import POD, Kind, conflict_error, not_found_error
 from ganger.domain.log.envelope import canonical_json
 from ganger.worker.batch import Admission, Batch, ObjectRead, RequestOutcome, RequestView
@@ -338,6 +339,9 @@ class ReplaceRequest:
         self._unknown.reject_unknown_if_strict(
             changed, None if self._unknown.patch is None else current.stored
         )
+        if self._resource.is_converted:
+            converted = to_stored_version(kind, self._resource.version, changed)
+            changed = with_alpha_version_of(current.stored, converted)
         manifest = _without_computed_status(changed, current)
         update = admit.update_status if self._status else admit.update
         admitted = update(view, manifest, namespace=self._namespace)

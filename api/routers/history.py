@@ -12,7 +12,7 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
 from ganger.api.replies import encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import openapi_responses
-from ganger.api.subjects import find_job_for_path, parse_history_kind, with_location_of_job
+from ganger.api.subjects import find_job_for_path, find_job_in_path, parse_history_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate, visible_event
 from ganger.api.url_parameters import (
     TYPES_HELP,
@@ -28,7 +28,6 @@ from ganger.domain.kube.kinds import find_kind
 from ganger.history.history import EntryPage
 from ganger.history.job_subjects import find_owning_job
 from ganger.history.log_pages import LogPage
-from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.questions.history_question import (
@@ -142,7 +141,7 @@ def find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     """Return the job of that kind and name, also if only its Pods are left. Raises NotFound."""
     cluster.refresh_if_empty()
     with state_as_of(cluster, None) as (state, _):
-        found = JobFinder(cluster, state, namespace, only=True).find_in_namespace(kind, name)
+        found = find_job_in_path(cluster, state, Ref(kind, namespace, name))
     return (
         found if isinstance(found, Ref) else find_owning_job(cluster, Ref.parse(found[0].subject), kind, name)
     )

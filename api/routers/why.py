@@ -17,7 +17,7 @@ from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.shared_results import Computed, SharedQuestion
-from ganger.api.subjects import find_job_for_path, parse_path_kind, with_location_of_job
+from ganger.api.subjects import find_job_for_path, find_job_in_path, parse_path_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, parse_moment, state_as_of
 from ganger.domain.findings.phrase import Ref
@@ -25,7 +25,6 @@ from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.state import State
 from ganger.history.gaps import asking_about_moment
-from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import Moment
 from ganger.questions.named_objects import Purpose
 from ganger.whatif.remedy_simulation import TriedHelp
@@ -156,7 +155,7 @@ def _job_explanation_response(
     if position is None:
         cluster.refresh()  # a recorder in another process may have logged the job since the last request
     state = cluster.state if position is None else cluster.state_at(position)
-    job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
+    job = find_job_in_path(cluster, state, named)
     if not isinstance(job, Ref):
         return _object_explanation_response(
             request, served, HelpQuestion(job[0].kind, job[0].key, at), level, deadline

@@ -99,6 +99,18 @@ def to_stored_version(kind: Kind, version: str, manifest: Mapping[str, Any]) -> 
     return converted
 
 
+def with_alpha_version_of(stored: Mapping[str, Any], updated: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a converted update with the stored object's alpha version, whichever path it came through."""
+    metadata = updated["metadata"]
+    annotations = metadata.get("annotations")
+    if not isinstance(annotations, dict):
+        return dict(updated)
+    annotations = {name: value for name, value in annotations.items() if name != VERSION_ANNOTATION}
+    if version := alpha_version_of(stored["metadata"].get("annotations")):
+        annotations[VERSION_ANNOTATION] = version
+    return {**updated, "metadata": {**metadata, "annotations": annotations or None}}
+
+
 def _convert_workload_spec(spec: dict[str, Any]) -> dict[str, Any]:
     spec = _rename_keys(spec, podGroups="podGroupTemplates")
     if isinstance(templates := spec.get("podGroupTemplates"), list):
@@ -118,6 +130,8 @@ def _convert_group_spec(spec: dict[str, Any]) -> dict[str, Any]:
         case {"podGroupTemplateRef": {"workload": dict(reference)}, **rest}:
             named = _rename_keys(reference, podGroupTemplateName="templateName")
             return _convert_disruption_mode("spec", {**rest, "workloadRef": named})
+        case {"podGroupTemplateRef": None, **rest}:
+            return _convert_disruption_mode("spec", rest)
         case _:
             return _convert_disruption_mode("spec", spec)
 

@@ -15,7 +15,7 @@ import msgspec
 from ganger.domain.describing.contention import Occupants
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Pod
@@ -23,10 +23,13 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.history.job_subjects import NAME_PREFIX_LENGTH
+from ganger.history.job_subjects import NAME_PREFIX_LENGTH, pods_named_after
 from ganger.worker.cluster import Cluster
 
 _OBJECT_EVENTS: Final = (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
+
+_MAX_LOOKUPS: Final = 50
+"""For so many owners without an object, the log is searched for earlier Pods."""
 
 
 class LaterArrivals:
@@ -41,6 +44,7 @@ class LaterArrivals:
         self._state = state
         self._since = since
         self._own_job = own_job
+        self._had_pod: dict[str, bool] = {}
         self._makers = OwnerLookup.for_cluster(cluster)
         # All waiting jobs of a queue ask about the same rivals.
         self._creations: dict[tuple[str, int], int | None] = state.cached(LaterArrivals, state.position, dict)
@@ -64,7 +68,9 @@ class LaterArrivals:
         created = self._creation_time(owner, position)
         if created is not None and created <= self._own_arrival:
             return False
-        return not self._owns_older_pod(owner)
+        if self._owns_older_pod(owner):
+            return False
+        return created is not None or not self._had_pod_when_wait_began(owner)
 
     def _is_older_gang(self, gang: str, position: int) -> bool:
         if gang in self._gangs_of_older_pods:
@@ -76,6 +82,27 @@ class LaterArrivals:
         job = Ref.parse(owner)
         pods = self._older_pods_named(f"{job.namespace}/{job.name[:NAME_PREFIX_LENGTH]}")
         return any(self._makers.owners_of(pod).job_subject(job.namespace) == owner for pod in pods)
+
+    def _had_pod_when_wait_began(self, owner: str) -> bool:
+        """Ask the log about an owner that it has no object of. The Pods that it had then may be gone."""
+        if owner not in self._had_pod and len(self._had_pod) < _MAX_LOOKUPS:
+            positions = self._manifests_when_wait_began(pods_named_after(self._cluster, Ref.parse(owner)))
+            manifests = self._cluster.manifests_at(positions).values()
+            self._had_pod[owner] = any(owning_job_of(each["metadata"]) == owner for each in manifests)
+        return self._had_pod.get(owner, False)
+
+    def _manifests_when_wait_began(self, pods: Sequence[str]) -> list[int]:
+        """Return the positions at which those Pods were added that existed when the wait began."""
+        log = self._cluster.log
+        added: dict[str, int] = {}
+        end_of_second = self._since + SECOND - 1  # Kubernetes gives creation times in whole seconds
+        events = log.events_with_their_subject(pods, until=log.position_at(end_of_second))
+        for pod, event in sorted(events, key=lambda each: each[1].position):
+            if event.type == ev.PodAdded.__name__:
+                added[pod] = event.position
+            elif event.type == ev.PodDeleted.__name__ and event.at < self._since:
+                added.pop(pod, None)
+        return list(added.values())
 
     def _older_pods_named(self, prefix: str) -> Iterator[Pod]:
         keys = self._keys_of_older_pods

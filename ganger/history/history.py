@@ -57,21 +57,28 @@ BOUND_EVENT_TYPES = (PodBound.__name__, BindingCompleted.__name__, PodPlaced.__n
 
 
 class HistoryEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """An event in the history of an object. Fields without a description are as in the log."""
+    """An event in the history of an object, or a gap in its record."""
 
     position: int
+    """The event's position in the log."""
     at: str
     """When the event was appended, in RFC 3339."""
     type: str
+    """The type of the event, such as `PodBound`. A gap has the type `NotWatched`."""
     summary: str
     """What happened, in one line."""
     writer: str | None = None
     """Who made the change. None if that is unknown, or if its fields have different writers."""
     actor: str
+    """Who appended the event."""
     cause: int | None
+    """The position of the event that led to this event, or None."""
     batch: int
+    """The batch in which the event was appended."""
     subjects: tuple[str, ...]
+    """The objects that the event concerns, such as `Pod/default/a`."""
     payload: msgspec.Raw
+    """The fields of the event's type."""
 
     @property
     def summary_with_writer(self) -> str:

@@ -4,4 +4,5 @@ They are the schemas of the HTTP API, and `apply` takes them. A model checks onl
 admission judges the object. `objects.py` is generated from admission's structs.
 """
 
+from ganger.models.base import Condition as Condition
 from ganger.models.objects import *  # noqa: F403 - a list of the generated names would have to follow them

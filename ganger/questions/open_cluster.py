@@ -6,7 +6,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from ganger.domain.errors import GangerError
-from ganger.history.times.present import is_imported_record
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_note, progress_bar, warn
 from ganger.questions.settings import Settings
@@ -15,7 +14,7 @@ from ganger.store.damage import mark_suspected_damage, remember_damage
 from ganger.store.engine import Store, is_current_and_writable, open_store
 from ganger.store.errors import DamagedEvent, StoreError, StoreMissing
 from ganger.store.log import EventLog
-from ganger.worker.clocks import Clock, SystemClock, VirtualClock
+from ganger.worker.clocks import Clock, SystemClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
 
@@ -32,8 +31,6 @@ def open_stored_cluster(
         cluster.refresh_if_empty()
         if cluster.state.position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
-        if is_imported_record(cluster):
-            cluster.clock = VirtualClock(cluster.state.at)  # an imported cluster's clock is at its last event
         yield cluster
         _print_cluster_notes(cluster)
 

@@ -17,7 +17,6 @@ from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.events import (
-    ALL_ADVICE,
     VERSIONS,
     Advised,
     ClaimReserved,
@@ -114,7 +113,8 @@ class StoredLog:
         return self.log.events_of_type(ATTEMPT, after=self.log.position_before_start())
 
     def advice(self) -> Iterator[StoredEvent]:
-        return self.log.history(ALL_ADVICE, after=self.log.position_before_start())
+        """Select by the type's column. No hash covers the index of subjects, so a replay does not use it."""
+        return self.log.events_of_type(ADVISED, after=self.log.position_before_start())
 
 
 class ArchivedLog:

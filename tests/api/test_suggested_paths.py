@@ -47,6 +47,11 @@ SUGGESTIONS = {
     f"/ganger/v1/{GANG}/histroy": HISTORY,
     f"/{GANG}/history?limit=1": f"{HISTORY}?limit=1",
     f"/apis/scheduling.k8s.io/v1beta1/{GANG}/history": HISTORY,
+    f"/gangr/v1/{GANG}/history": HISTORY,
+    "/ganger/v1/ns/ml/podgroups/train/history": HISTORY,
+    "/ganger/v1/namespaces/ml/podgrups/train/history": HISTORY,
+    "/ganger/v1/namespaces/ml/podgrups/train/why": f"/ganger/v1/{GANG}/why",
+    "/podgroups/train/history?namespace=ml&colour=red": HISTORY,
     "/podgroups/train/history": HISTORY,
     "/podgrops/train/history": HISTORY,
     "/ganger/v1/podgroups/train/history": HISTORY,
@@ -105,6 +110,7 @@ def test_no_combination_of_likely_words_gets_a_suggestion_in_vain(cluster: Api) 
         "/ganger/v1/history/trai",
         "/ganger/v1/attempt/first",
         "/ganger/v1/nodes/n1/map",
+        "/ganger/v1/namespaces/ml/find",
     ],
 )
 def test_without_a_path_that_leads_there_the_answer_names_the_index(cluster: Api, path: str) -> None:
@@ -122,6 +128,7 @@ def test_a_job_without_its_namespace_is_not_called_an_unknown_kind(cluster: Api)
 
 def test_a_suggestion_names_its_method_if_that_differs(api: Api) -> None:
     assert suggestion(api, "/ganger/v1/replai") == "POST /ganger/v1/replay"
+    assert suggestion(api, "/replay") == "POST /ganger/v1/replay"
     assert api.refused("POST", "/ganger/v1/replai")[2].endswith("did you mean /ganger/v1/replay?")
 
 
@@ -131,3 +138,8 @@ def test_a_server_with_tokens_does_not_tell_the_namespace_of_a_name(cluster: Api
         meant = f"{GANGER_V1}/namespaces/{{namespace}}/podgroups/{name}/history"
         assert suggestion(cluster, f"/podgroups/{name}/history") == meant
         assert suggestion(cluster, f"{GANGER_V1}/podgroups/{name}/history", **bearer("ada")) == meant
+
+
+def test_the_namespace_of_the_query_chooses_between_namesakes(cluster: Api) -> None:
+    cluster.post(f"{SCHEDULING}/namespaces/default/podgroups", group("train", 1))
+    assert suggestion(cluster, "/podgroups/train/history?namespace=ml") == HISTORY

@@ -106,6 +106,8 @@ QUESTIONS = [
     "get events",
     "get pod/none",
     "describe {pod}",
+    "describe priorityclass/system-node-critical",
+    "why {job} --at 2027-01-01T17:30:00Z",
     "describe {node}",
     "describe {node} --at {middle}",
     "why {job}",
@@ -163,6 +165,9 @@ class TestAfterTheRecorderHasStopped:
     @pytest.fixture(autouse=True)
     def _ask_three_hours_later(self, source: Source, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(SystemClock, "now", lambda _: source.now)
+
+    def test_an_object_without_a_history_is_described(self, source: Source, ganger: Ganger) -> None:
+        assert ganger.out("describe", "pc/system-node-critical", "--server", source.url).startswith("Name:")
 
     def test_a_history_has_the_gap(self, source: Source, ganger: Ganger) -> None:
         entries = json.loads(ganger.out("history", source.node, "-o", "json", "--server", source.url))

@@ -84,3 +84,9 @@ def test_a_new_gang_with_the_name_of_an_older_gang_has_overtaken(sqlite_store):
     live = waiting_after(sqlite_store, group("other", 1)).delete("PodGroup/default/other").wait(60)
     live.apply(group("other", 1), member("other-1", **ON_N)).wait(60)
     assert counts_of_overtakers(live) == (1, 1, 1)
+
+
+def test_an_older_job_that_replaces_its_only_pod_has_not_overtaken(sqlite_store):
+    live = waiting_after(sqlite_store, owned("other-0", node="n"))
+    live.delete("Pod/default/other-0", grace=0).apply(owned("other-1", **ON_N)).wait(60)
+    assert counts_of_overtakers(live) == (0, 0, 0)

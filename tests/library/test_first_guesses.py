@@ -27,6 +27,7 @@ def test_a_star_imports_the_public_names():
     names = {}
     exec("from ganger import *", names)
     assert {"State", "Event", "fold", "encode_state", "create_app"} <= set(names)
+    assert "open" not in names
 
 
 def test_the_public_modules_need_no_import_of_their_own():

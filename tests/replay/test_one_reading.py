@@ -6,11 +6,14 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
+from sqlalchemy import delete
 
+from ganger.cli.main import run
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import export_log
 from ganger.store.log import EventLog
+from ganger.store.tables import subjects
 from support.objects.build import node, pod
 from support.paths import REPO
 from support.running.advising import Advising, refused
@@ -33,9 +36,16 @@ def exported(log: EventLog, path: Path) -> ArchivedLog:
     return ArchivedLog(path)
 
 
-@pytest.mark.parametrize("is_file", [False, True], ids=["store", "file"])
-def test_only_decisions_are_hashed_twice(is_file, advised_log, tmp_path, monkeypatch):
-    source = exported(advised_log, tmp_path / "log.jsonl") if is_file else StoredLog(advised_log)
+def test_a_replay_does_not_rest_on_the_index_of_subjects(advised_log):
+    with advised_log.store.write_transaction() as connection:
+        connection.execute(delete(subjects))
+
+    assert replay(StoredLog(advised_log)).same
+
+
+@pytest.mark.parametrize("door", ["store", "file", "command"])
+def test_only_decisions_are_hashed_twice(door, advised_log, tmp_path, monkeypatch):
+    file = exported(advised_log, tmp_path / "log.jsonl")
     others = [each for each in advised_log.read() if each.type != "Advised"]
     hashes = Counter()
     sha256 = hashlib.sha256
@@ -47,9 +57,12 @@ def test_only_decisions_are_hashed_twice(is_file, advised_log, tmp_path, monkeyp
 
     monkeypatch.setattr(hashlib, "sha256", counted_sha256)
     monkeypatch.setattr("ganger.store.row_checks.sha256", counted_sha256)
-    result = replay(source)
+    if door == "command":
+        assert run(["replay", str(file.path)]) == 0
+    else:
+        result = replay(file if door == "file" else StoredLog(advised_log))
+        assert (result.same, result.attempts) == (True, 2)
 
-    assert (result.same, result.attempts) == (True, 2)
     assert {hashes[each.hash] for each in others} == {1}
 
 

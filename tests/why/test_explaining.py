@@ -253,8 +253,9 @@ def test_history_of_recreated_pod_covers_both_lifetimes(bound: Live) -> None:
     assert [attempt[:10] for attempt in attempts] == ["attempt 1:", "attempt 2:", "attempt 1:"]
 
 
-def test_history_of_unknown_object_is_empty(live: Live) -> None:
-    assert live.history("Pod/default/no-such") == []
+def test_history_of_unknown_object_is_not_found(live: Live) -> None:
+    with pytest.raises(NotFound):
+        live.history("Pod/default/no-such")
 
 
 @pytest.mark.slow(one_in=5)

@@ -27,8 +27,11 @@ Placement: TypeAlias = Mapping[str, Sequence[Pod]]
 """By node, the Pods that a job has there, as they were just before its start. Empty if that is not known."""
 
 
-def placement_at(start: StoredEvent, past: PastJob) -> Placement:
-    """Return the nodes that a job has with its `start`. A tree starts as a whole, so all its Pods count."""
+def placement_at(start: StoredEvent, past: PastJob, *, since: int) -> Placement:
+    """Return the nodes that a job got after the time `since`, and has with its `start`.
+
+    A tree starts as a whole, so all its Pods count.
+    """
     case = None if past.is_snapshot else past.case_at(start.position - 1)
     if case is None:
         return {}
@@ -41,7 +44,10 @@ def placement_at(start: StoredEvent, past: PastJob) -> Placement:
     lives = lives_of_pods(case.cluster, (pod.key for pod in pods.values()), until)
     placement = defaultdict(list)
     for uid, pod in pods.items():
-        if node := pod.node or (uid in lives and lives[uid].node):
+        life = lives.get(uid)
+        had_node_before = pod.node and life and life.assigned is not None and life.assigned <= since
+        node = pod.node or (life and life.node)
+        if node and not had_node_before:
             placement[node].append(pod)
     return dict(placement)
 
@@ -101,10 +107,7 @@ def spare_quota(case: Case, resource: str) -> dict[str, int]:
 
 
 def needed_freers(releases: Iterable[Release], spare: Mapping[str, int]) -> Collection[str]:
-    """Return the jobs whose `releases` were needed, the largest first. `spare` is by node or flavor.
-
-    One job always remains: it may have freed something else, such as a port.
-    """
+    """Return the jobs whose `releases` were needed, the largest first. `spare` is by node or flavor."""
     freed: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for each in releases:
         freed[each.job][each.place] += each.amount
@@ -112,7 +115,7 @@ def needed_freers(releases: Iterable[Release], spare: Mapping[str, int]) -> Coll
     left = Counter(spare)
     for job in reversed(list(needed)):
         is_left_over = all(amount <= left[place] for place, amount in freed[job].items())
-        if is_left_over and len(needed) > 1:
+        if is_left_over:
             left.subtract(freed[job])
             del needed[job]
     return needed

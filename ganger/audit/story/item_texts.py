@@ -28,13 +28,14 @@ from ganger.audit.story.wait_ends import (
     LONGEST_REACTION_US,
     STALE_REFUSAL_US,
     EndedWait,
+    job_that_unblocked,
     operations_that_ended,
 )
 from ganger.domain.findings.changes import Operation
 from ganger.domain.findings.codes import Code, Trait
 from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import Audience, Phrase, Ref
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.ages import format_two_units
@@ -97,7 +98,7 @@ class _ItemWriter:
         unrefused = [wait for each in self._rounds for wait in each.unrefused]
         if not unrefused:
             return _ItemText(lines, findings)
-        wait_findings = _settled_findings(_wait_after(self._shown.last, unrefused), self._past)
+        wait_findings = _settled_findings(unrefused[0], self._past)
         clauses = _describe_waits_without_refusal(unrefused, wait_findings, self._past, self._audience)
         return _ItemText([*lines, *clauses, *self._blame_lines()], findings or wait_findings)
 
@@ -191,7 +192,8 @@ class _ItemWriter:
         """Say what ended the wait: a change, or else the jobs that freed capacity."""
         ending = self._step.ending
         got_nodes = self._step.stage is Stage.SCHEDULING and ending in GOT_ROOM
-        placement = placement_at(end, self._past) if got_nodes else {}
+        placement = placement_at(end, self._past, since=self._step.first_event.at) if got_nodes else {}
+        wait = None
         reason = ""
         if cause is not None and ending in (*PASSED, OTHER_CAUSE):
             wait = EndedWait(
@@ -200,24 +202,37 @@ class _ItemWriter:
             operations = operations_that_ended(wait, self._past, placement, rivals.nodes)
             reason = _describe_operations(operations, self._audience)
         if not reason and (ending in GOT_ROOM or (ending == OTHER_CAUSE and self._has_quota_at(end))):
-            reason = self._audience.render(self._describe_releases(end, rivals, placement))
+            freers = self._needed_freers(end, rivals, placement) or self._unblocking_job(wait, rivals)
+            reason = self._describe_freers(freers)
         return f"{ending} after {reason}" if reason else f"then {ending}"
 
-    def _describe_releases(self, end: StoredEvent, rivals: Rivals, placement: Placement) -> Phrase:
-        """Name the jobs that freed the capacity which the job then got."""
+    def _needed_freers(self, end: StoredEvent, rivals: Rivals, placement: Placement) -> list[str]:
+        """Return the jobs that freed the capacity which the job then got, the largest first."""
         taken = [each for each in rivals.releases if not placement or each.place in placement]
         releases = _last_releases(self._step, end, taken)
-        if not releases:
-            return ()
-        is_quota = self._step.stage is Stage.QUEUE
-        spare: dict[str, int] = {}
-        has_choice = len({each.job for each in releases}) > 1
-        if has_choice and (case := self._past.case_at(end.position - 1)) is not None:
-            resource = rivals.resource
-            spare = spare_quota(case, resource) if is_quota else spare_room(case, placement, resource)
-        largest, *others = needed_freers(releases, spare)
+        case = self._past.case_at(end.position - 1) if releases else None
+        if case is None:
+            spare = {}
+        elif self._step.stage is Stage.QUEUE:
+            spare = spare_quota(case, rivals.resource)
+        else:
+            spare = spare_room(case, placement, rivals.resource)
+        return list(needed_freers(releases, spare))
+
+    def _unblocking_job(self, wait: EndedWait | None, rivals: Rivals) -> list[str]:
+        """Return a job that freed something else, such as a port, or a node that the job did not prefer."""
+        if wait is None:
+            return []
+        job = job_that_unblocked(wait, self._past, _last_releases(self._step, wait.end, rivals.releases))
+        return [] if job is None else [job]
+
+    def _describe_freers(self, jobs: list[str]) -> str:
+        if not jobs:
+            return ""
+        largest, *others = jobs
         more = f" and {len(others)} more" if others else ""
-        return Ref.parse(largest), f"{more} freed {'quota' if is_quota else 'room'}"
+        freed = "quota" if self._step.stage is Stage.QUEUE else "room"
+        return self._audience.render((Ref.parse(largest), f"{more} freed {freed}"))
 
     def _has_quota_at(self, end: StoredEvent) -> bool:
         """Whether the quota is free at the end of a wait, so that Kueue only has to admit the job."""
@@ -284,11 +299,6 @@ class _ExaminedWait(NamedTuple):
     @property
     def causes(self) -> tuple[Hashable, Hashable]:
         return self.settled and key_of_cause(self.settled), self.later and key_of_cause(self.later.cause)
-
-
-def _wait_after(last: StoredEvent, waits: list[UnrefusedWait]) -> UnrefusedWait:
-    """Return the wait that follows the `last` event of an item, or else the item's last wait."""
-    return next((each for each in waits if each.since.position >= last.position), waits[-1])
 
 
 def _settled_findings(wait: UnrefusedWait, past: PastJob) -> list[Finding]:

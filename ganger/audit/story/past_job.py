@@ -91,14 +91,14 @@ def as_its_attempt_saw_it(case: Case) -> Case:
     """
     cluster, position = case.cluster, case.state.position
     start = cluster.log.position_before_start()
-    if position <= start:
+    entity = None if case.unit is None else case.unit.entity
+    if entity is None or not start <= entity.snapshot < position - 1:
         return case
     event = cluster.event(position)
     attempt = event.payload
     if not isinstance(attempt, ev.GroupAttempted) or attempt.outcome != "unschedulable":
         return case
-    has_missed_events = start <= attempt.snapshot < position - 1
-    if not has_missed_events:
+    if attempt.entity != entity.name:
         return case
     at_once = [structs.replace(event, position=attempt.snapshot + 1)]
     state = fold(cluster.state_at(attempt.snapshot), at_once)

@@ -14,6 +14,7 @@ from msgspec import structs
 
 from ganger.audit.story.credit import Placement, is_of_unused_node, needed_changes
 from ganger.audit.story.past_job import PastJob
+from ganger.audit.story.rivals import Release
 from ganger.audit.story.steps import key_of_cause
 from ganger.domain.describing.operations import join_changes
 from ganger.domain.describing.recoveries import is_improvement, is_worsening
@@ -35,6 +36,8 @@ LONGEST_REACTION_US: Final = 300 * SECOND
 
 STALE_REFUSAL_US: Final = 10 * SECOND
 """So long after a change, a program can still report a refusal that it had decided before."""
+
+_MAX_TESTED_RELEASES: Final = 5
 
 
 class EndedWait(NamedTuple):
@@ -79,6 +82,16 @@ def operations_that_ended(
     needed = {each.identity for each in _needed_with(changes, operations, wait, past, placement)}
     parts = ((each, tuple(one for one in each.changes if one.identity in needed)) for each in operations)
     return [structs.replace(operation, changes=part) for operation, part in parts if part]
+
+
+def job_that_unblocked(wait: EndedWait, past: PastJob, releases: Sequence[Release]) -> str | None:
+    """Return the job with whose end the obstacle went away; None if that was none of the last `releases`."""
+    for release in sorted(releases, reverse=True)[:_MAX_TESTED_RELEASES]:
+        if _is_blocked(wait, past, release.position, wait.end.at):
+            return None
+        if _is_blocked(wait, past, release.position - 1, wait.end.at):
+            return release.job
+    return None
 
 
 def _needed_with(

@@ -10,6 +10,7 @@ from ganger.cli.agents.results import SourceAge
 from ganger.cli.source.backends import Questions, open_question_backend
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.history.times.present import clock_time
 from ganger.questions.local_questions import LocalQuestions
 from ganger.questions.settings import Settings
 from ganger.questions.source import CachedSource
@@ -56,7 +57,7 @@ class ServedSource(CachedSource[Questions]):
         """
         if not isinstance(questions, LocalQuestions):
             return None
-        log, at = questions.cluster.log, questions.cluster.clock.now()
+        log, at = questions.cluster.log, clock_time(questions.cluster)
         if self.is_store:
             at = log.last_recorder_commit_time() or at
         if self.is_running:  # its clock need not agree with ours

@@ -7,12 +7,15 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import wrap_for_stream
+from ganger.cli.errors import FromServer
 from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.objects import ApiObject
+from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.state.labelled_manifests import gang_declared_by, gang_shown_by
+from ganger.history.history import HistoryEntry
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, NameQuery, is_single_name, parse_named_targets
 from ganger.tables.status_words import pod_group_name
@@ -37,8 +40,7 @@ def command(
     with open_object_backend(settings, server=server, at=at) as objects:
         for number, (kind, place, name) in enumerate(_find_named_objects(objects, words, namespace)):
             shown = objects.get_object(kind, place, name)
-            ref = Ref.parse(f"{kind.name}/{kind.key_of(place, name)}")
-            entries = objects.newest_entries(ref, MAX_HISTORY_ENTRIES).items[::-1]
+            entries = _recent_history(objects, Ref.parse(f"{kind.name}/{kind.key_of(place, name)}"))
             related = RelatedItems(
                 _pods_of_group_or_node(objects, kind, shown), objects.events(kind, shown), entries
             )
@@ -51,6 +53,16 @@ def command(
                     for line in replace_unsafe_characters("\n".join(lines)).split("\n")
                 )
             )
+
+
+def _recent_history(objects: Objects, ref: Ref) -> Sequence[HistoryEntry]:
+    """Return the last entries, the oldest first. A built-in object, such as a system class, has none."""
+    try:
+        return objects.newest_entries(ref, MAX_HISTORY_ENTRIES).items[::-1]
+    except (NotFound, FromServer) as error:
+        if error.reason != NotFound.reason:
+            raise
+        return ()
 
 
 def _find_named_objects(objects: Objects, words: tuple[str, ...], namespace: str) -> list[NamedObject]:

@@ -139,12 +139,11 @@ def _replay_with_progress(settings: Settings, until: str | None, *, against_curr
     with progress_bar("replaying") as bar:
         if settings.file is not None:
             from ganger.questions.archives import rereadable_path
-            from ganger.replay.exporting.validate_log import validate_log
+            from ganger.replay.exporting.validate_log import validating_while_reading
 
-            with rereadable_path(settings.file) as file:
-                validate_log(ArchivedLog(file))
+            with rereadable_path(settings.file) as file, validating_while_reading(ArchivedLog(file)) as log:
                 end = _resolve_end(replace(settings, observed=ObservedCluster((file,))), until)
-                result = replay(ArchivedLog(file), bar, against_current=against_current, until=end)
+                result = replay(log, bar, against_current=against_current, until=end)
         else:
             with open_log(settings) as stored:
                 end = _resolve_end(settings, until)

@@ -5,8 +5,10 @@ So each event is read here as commands will read it: its manifest is decoded by 
 folded, and findings of attempts are explained. A log with an event that cannot be read is not imported.
 """
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import assert_never
 
 from msgspec import UNSET
@@ -63,14 +65,49 @@ _PROGRESS_EVERY = 1000
 
 def validate_log(log: ArchivedLog, progress: ProgressCallback | None = None) -> None:
     """Read all of `log` as commands will. Raises CorruptLog with the position of an unreadable event."""
+    for stored in _validated_events(log):
+        if progress is not None and stored.position % _PROGRESS_EVERY == 0:
+            progress(stored.position)
+
+
+@contextmanager
+def validating_while_reading(log: ArchivedLog) -> Iterator[ArchivedLog]:
+    """Yield a log whose `events` can be read once, and are validated on the way. Raises as `validate_log`.
+
+    The events that the block does not read are validated afterwards. That also happens if the block fails,
+    since an invalid later event may be the reason.
+    """
+    events = _validated_events(log)
+    try:
+        yield _LogInValidation(log.path, events)
+    except Exception:
+        deque(events, maxlen=0)
+        raise
+    deque(events, maxlen=0)
+
+
+class _LogInValidation(ArchivedLog):
+    def __init__(self, path: Path, events: Iterator[StoredEvent]) -> None:
+        super().__init__(path)
+        self._events = events
+
+    def events(self) -> Iterator[StoredEvent]:
+        return self._events
+
+
+def _validated_events(log: ArchivedLog) -> Iterator[StoredEvent]:
+    """Validate the log's beginning at once, and each event before it is yielded."""
     start = log.beginning()
     validation = _LogValidator(State() if start is None else _decode_start_state(start), log.attempts())
     if start is not None:
         validation.check_carried_events(log.carried_events())
-    for stored in log.events():
-        validation.check_and_fold(stored)
-        if progress is not None and stored.position % _PROGRESS_EVERY == 0:
-            progress(stored.position)
+
+    def check_each() -> Iterator[StoredEvent]:
+        for stored in log.events():
+            validation.check_and_fold(stored)
+            yield stored
+
+    return check_each()
 
 
 def _decode_start_state(start: LogStart) -> State:

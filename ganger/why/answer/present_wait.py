@@ -17,7 +17,7 @@ from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import is_cron_job
 from ganger.why.case.failed_pods import has_failed_part
-from ganger.why.case.kueue.stored import condition_of, workload_of_group
+from ganger.why.case.kueue.stored import condition_of, is_finished_or_remote, workload_of_group
 from ganger.why.checks.started import (
     failing_containers,
     is_pod_running,
@@ -37,7 +37,7 @@ class PresentWait(NamedTuple):
 
 def present_wait_of(case: Case, findings: Sequence[Finding], outlook: Outlook) -> PresentWait:
     """Take the wait of a job that may have run from its life, as `report` does, and else from its objects."""
-    by_objects = wait_start_of(case, findings[0])
+    by_objects = None if is_finished_or_remote(case) else wait_start_of(case, findings[0])
     has_no_job = is_cron_job(case) and len(case.job.parts) == 1
     if outlook is Outlook.IDLE or has_no_job:
         return PresentWait(by_objects, awaits_missing_pods=False)

@@ -78,3 +78,13 @@ def test_the_objects_of_a_real_cluster_are_shown_as_they_came(version: str) -> N
         stored = to_stored_version(kind, written, each)
         assert stored["metadata"]["annotations"][VERSION_ANNOTATION] == written
         assert from_stored_version(kind, written, stored)["spec"] == each["spec"]
+
+
+def test_a_label_that_is_added_at_another_alpha_path_changes_no_rule(api: Api) -> None:
+    api.post(WORKLOADS, workload(2))
+    patched = api.client.patch(
+        f"{WORKLOADS.replace('v1alpha1', 'v1alpha2')}/w",
+        json={"metadata": {"labels": {"team": "a"}}},
+        headers={"Content-Type": "application/merge-patch+json"},
+    ).json()["metadata"]
+    assert (patched["labels"], patched["annotations"]) == ({"team": "a"}, {VERSION_ANNOTATION: "v1alpha1"})

@@ -194,7 +194,6 @@ def test_story_splits_waits_without_attempt_by_cause(world):
     world.apply(member("b"), wait=5)
     assert world.texts()[2] == (
         "2 Pods were created (over 10m); waited 10m: it has too few Pods; "
-        "as of 2026-01-01T00:00:00Z, 1 of 2 members exist; "
         "waited 1m: 1 of its 2 Pods has scheduling gates; then the gates were removed"
     )
 

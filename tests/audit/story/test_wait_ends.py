@@ -170,6 +170,7 @@ def gang_of(*names):
     return group("g", len(names)), *(trainer(each, group="g") for each in names)
 
 
+PORT = [{"containerPort": 80, "hostPort": 80}]
 NEEDLESS_NODES = {
     "too small": worker("w0", cpu="500m"),
     "tainted": worker("w0", taints=[TAINT]),
@@ -230,3 +231,23 @@ def test_recorded_start_is_credited_to_the_node_that_the_pod_got(tmp_path, sched
     changes = added(*(other, worker("w3"))[::order])
     ending = recorded_wait(tmp_path, [], changes, schedulerName=scheduler)
     assert ending == "it started after node w3 was created"
+
+
+@pytest.mark.parametrize(
+    ("has_port", "ending"), [(False, "then it started"), (True, "it started after Pod small freed room")]
+)
+def test_the_only_job_that_ended_gets_credit_only_if_it_was_in_the_way(sqlite_store, has_port, ending):
+    small = pod("small", cpu="1", node="w1", ports=PORT if has_port else [])
+    web = pod("web", cpu=0, node="w1", ports=[] if has_port else PORT)
+    live = Live(sqlite_store).apply(worker("w1", cpu="8"), worker("w2", cpu="4"), small, web)
+    live.apply(pod("big", cpu="4", node="w2"), pod("a", cpu="4", ports=PORT)).settle().wait(60)
+    live.delete("Pod/default/small", "Pod/default/web", grace=0).settle()
+    assert endings(live.cluster, "Pod/default/a") == [ending]
+
+
+def test_a_gang_that_grows_credits_no_node_on_which_it_already_runs(sqlite_store):
+    live = Live(sqlite_store).apply(worker("w1"), *gang_of("a")).settle().wait(60)
+    cordoned = (worker(name, unschedulable=True) for name in ("w1", "w2"))
+    live.apply(*cordoned, trainer("b", group="g")).settle().wait(60)
+    live.apply(worker("w1"), worker("w2")).settle()
+    assert endings(live.cluster, GANG)[-1].endswith("after node w2 was uncordoned")

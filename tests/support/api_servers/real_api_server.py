@@ -19,7 +19,6 @@ from typing import Any, NamedTuple
 
 import httpx2
 import pytest
-import trustme
 
 ASSETS = os.environ.get("KUBEBUILDER_ASSETS")
 TIMEOUT_S = 120
@@ -108,6 +107,8 @@ def creates_accounts(controllers: str) -> bool:
 def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServer]:
     """etcd and kube-apiserver alone."""
     gates = _feature_gates()
+    import trustme  # conftest.py loads this module, also where only the extra `testing` is installed
+
     authority = trustme.CA()
     certificate = authority.issue_cert("127.0.0.1", SERVICE_ADDRESS)
     authority.cert_pem.write_to_path(folder / "ca.crt")

@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 from urllib.parse import parse_qsl, urlsplit
 
-import trustme
 import yaml
 
 from ganger.domain.kube.kinds import CLAIM_KINDS
@@ -198,7 +197,9 @@ def _read_request(lines: BinaryIO) -> Request | None:
 
 
 @cache
-def _authority() -> trustme.CA:
+def _authority():
+    import trustme  # conftest.py loads this module, also where only the extra `testing` is installed
+
     return trustme.CA()
 
 
