@@ -15,9 +15,9 @@ from starlette.requests import ClientDisconnect
 from ganger.api.cross_site import is_from_browser
 from ganger.api.errors import RequestEntityTooLarge, UnsupportedMediaType, bad_value_error
 from ganger.api.protobuf import PROTOBUF, UnknownKind, read_protobuf
-from ganger.domain.admission.documents import parse_json_value, read_documents
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
+from ganger.interpreting.admission.documents import parse_json_value, read_documents
 
 Parsed = TypeVar("Parsed")
 

@@ -9,8 +9,8 @@ from difflib import SequenceMatcher
 from typing import Final, NamedTuple
 
 from ganger.api.kubernetes.resource import Resource
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import KINDS, NAMESPACE, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.made_by import is_workload_kind
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 

@@ -26,13 +26,13 @@ from ganger.audit.rejection_items import RejectionCounts, RejectionPage
 from ganger.audit.story.items import StoryPage
 from ganger.changes.items import Changes
 from ganger.disagreements.listing import DisagreementList
-from ganger.domain.describing.difference import StateDifference
-from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.history import EntryPage
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.history.timeline import Timeline
+from ganger.interpreting.describing.difference import StateDifference
+from ganger.interpreting.describing.queue_listing import QueueListing
 from ganger.questions.named_objects import ResolvedName
 from ganger.quota.listing import QuotaListing
 from ganger.replay.replay import ReplayResult

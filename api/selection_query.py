@@ -4,7 +4,7 @@ from fastapi import Request
 from pydantic import BaseModel, Field
 
 from ganger.api.subjects import resolve_parameter
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.selection import EventSelection
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.questions.named_objects import Purpose

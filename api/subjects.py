@@ -12,8 +12,8 @@ from ganger.api.tenants.name_resolver import TenantNameResolver
 from ganger.api.tenants.names import namespace_of
 from ganger.api.url_parameters import copy_of_state_as_of
 from ganger.domain.errors import BadRequest, NotFound
-from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.kinds import POD_GROUP, Kind, find_kind, kind_named
+from ganger.domain.kube.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.state.state import State
 from ganger.history.lookup.made_by import is_workload_kind
 from ganger.history.lookup.named_jobs import JobFinder, NameMatch

@@ -17,7 +17,7 @@ from ganger.api.nearest_route import API_ROOT, Suggestion, find_nearest_path
 from ganger.api.subjects import resolve_parameter
 from ganger.api.url_parameters import query_parameter_names, required_parameter_names
 from ganger.domain.errors import GangerError, NotFound
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.questions.named_objects import Purpose
 
 log = logging.getLogger("ganger.api")

@@ -8,9 +8,9 @@ from typing import Final
 
 from benchmarks.busy_dump import Manifest, gpu_node, gpu_pod, with_identity
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.observing.observer import Observation
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.interpreting.observing.observer import Observation
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.record.writer import RecordWriter
 from ganger.schedule.reconcile import BatchReconciler

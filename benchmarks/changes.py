@@ -21,7 +21,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.upcasters import encode_event_for_append
-from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference
+from ganger.interpreting.workloads.jobs.pods_of_jobs import owner_reference
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog

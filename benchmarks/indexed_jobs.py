@@ -10,7 +10,7 @@ from typing import Final
 
 from benchmarks.listed_pods import CREATED, JOB, listed_node, listed_pod
 from ganger.domain.kube.kinds import NODE, POD, Kind
-from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.interpreting.workloads.needed_kinds import BUILT_IN
 from ganger.testing.manifests import Manifest
 from support.api_servers.binding_api_server import BindingApiServer
 from support.real_cluster.cluster import gang_labels, node_of

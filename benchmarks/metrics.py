@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 
 from benchmarks.busy_dump import write_dump
 from benchmarks.harness import THE_COST, Row, median_ratio
-from ganger.domain.observing.observer import Observation, Observer
+from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log

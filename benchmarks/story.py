@@ -14,8 +14,8 @@ from typing import Any, Final
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.workbench import scratch_store
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.excerpt import Excerpt
 from ganger.store.engine import Store

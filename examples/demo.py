@@ -14,7 +14,7 @@ from pathlib import Path
 from examples.racks.nodes import nodes
 from ganger.cli.console import StderrDisplay
 from ganger.cli.main import run as ganger
-from ganger.domain.admission.documents import read_documents
+from ganger.interpreting.admission.documents import read_documents
 from ganger.questions.open_cluster import open_for_writing
 from ganger.questions.settings import DEFAULT_CLUSTER, Settings
 from ganger.simulate.simulate import SimulationSummary, simulate

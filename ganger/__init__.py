@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from ganger.audit.rejection_items import RejectionPage as RejectionPage
     from ganger.audit.story.items import StoryPage as StoryPage
     from ganger.changes.items import Changes as Changes
-    from ganger.domain.describing.effects import GroupQuorum as GroupQuorum
-    from ganger.domain.describing.queue_listing import QueuedEntity as QueuedEntity
     from ganger.domain.errors import GangerError as GangerError
     from ganger.domain.log.events import Event as Event
     from ganger.domain.scheduling.cycle import decide as decide
@@ -30,6 +28,8 @@ if TYPE_CHECKING:
     from ganger.domain.state.snapshots.codec import encode_state as encode_state
     from ganger.domain.state.state import State as State
     from ganger.history.log_pages import LogPage as LogPage
+    from ganger.interpreting.describing.effects import GroupQuorum as GroupQuorum
+    from ganger.interpreting.describing.queue_listing import QueuedEntity as QueuedEntity
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.library.opening import read_events as read_events
@@ -47,10 +47,10 @@ _MODULES = {
     "Event": "ganger.domain.log.events",
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
-    "GroupQuorum": "ganger.domain.describing.effects",
+    "GroupQuorum": "ganger.interpreting.describing.effects",
     "LogPage": "ganger.history.log_pages",
     "OpenedCluster": "ganger.library.opened_cluster",
-    "QueuedEntity": "ganger.domain.describing.queue_listing",
+    "QueuedEntity": "ganger.interpreting.describing.queue_listing",
     "RejectionCounts": "ganger.audit.rejection_items",
     "RejectionPage": "ganger.audit.rejection_items",
     "ReplayResult": "ganger.replay.replay",

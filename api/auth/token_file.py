@@ -14,8 +14,8 @@ from msgspec import Meta, structs
 from ganger.api.access import Account, PathRight, Right, Unauthorized
 from ganger.api.auth.rules import READ_ONLY_POSTS, READER_PATHS
 from ganger.api.errors import ServiceUnavailable
-from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import GangerError
+from ganger.domain.kube.encodings import as_utf8
 from ganger.domain.kube.kinds import (
     DEVICE_CLASS,
     NAMESPACE,

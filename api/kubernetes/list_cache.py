@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
-from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.kube_events import KubeEvent
 from ganger.why.bounded_store import BoundedStore
 from ganger.worker.object_views import Visible
 

@@ -19,13 +19,13 @@ import msgspec
 
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.list_cache import Candidates, ListCache, Values
-from ganger.domain.admission import label_selectors
-from ganger.domain.admission.label_selectors import LabelSelector, SelectorRequirement, matches_labels
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
 from ganger.history.times.present import present_time
+from ganger.interpreting.admission import label_selectors
+from ganger.interpreting.admission.label_selectors import LabelSelector, SelectorRequirement, matches_labels
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (
     SystemClass,

@@ -23,10 +23,10 @@ from ganger.api.bodies import (
 )
 from ganger.api.errors import RequestEntityTooLarge
 from ganger.api.kubernetes.strategic_merge import merge_rules_of, strategic_merge
-from ganger.domain.admission.documents import parse_json_value
-from ganger.domain.admission.nesting import is_too_deep
 from ganger.domain.errors import BadRequest, FieldError, Invalid
 from ganger.domain.kube.kinds import Kind
+from ganger.interpreting.admission.documents import parse_json_value
+from ganger.interpreting.admission.nesting import is_too_deep
 
 JSON_PATCH: Final = "application/json-patch+json"
 MERGE_PATCH: Final = "application/merge-patch+json"

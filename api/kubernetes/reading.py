@@ -22,12 +22,12 @@ from ganger.api.kubernetes.listing import (
 )
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.url_parameters import AT_HELP, MAX_INT64, check_not_future, parse_moment
-from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind, not_found_error
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
+from ganger.interpreting.admission import faults
 from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
 

@@ -10,12 +10,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.api.kubernetes.resource import Resource
-from ganger.domain.admission import faults
-from ganger.domain.admission.admit import UNKNOWN_FIELD
-from ganger.domain.admission.api_types.structs import decode, unknown_field_paths
-from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest, Invalid, Refused
 from ganger.domain.kube.alpha_groups import to_stored_version
+from ganger.interpreting.admission import faults
+from ganger.interpreting.admission.admit import UNKNOWN_FIELD
+from ganger.interpreting.admission.api_types.structs import decode, unknown_field_paths
+from ganger.interpreting.admission.rules_by_kind import RULES
 from ganger.worker.batch import RequestOutcome
 
 MODES = ("Ignore", "Strict", "Warn")

@@ -11,7 +11,6 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.pages.frame import KINDS_WITH_PAGES, page_router, render_stateless_page
 from ganger.api.tenants.answers import visible_event
 from ganger.api.url_parameters import Position
-from ganger.domain.describing.change_words import field_name, format_whole_value
 from ganger.domain.errors import Expired
 from ganger.domain.kube.kinds import NODE, find_kind
 from ganger.domain.kube.times import rfc3339_micro
@@ -19,6 +18,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.one_event import DescribedEvent, describe_event
 from ganger.history.recent_versions import is_dump
+from ganger.interpreting.describing.change_words import field_name, format_whole_value
 from ganger.quota.tree import has_queues
 
 router = page_router()

@@ -14,7 +14,7 @@ from ganger.api.subjects import make_name_resolver
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
 from ganger.domain.errors import Forbidden, NotFound
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State

@@ -29,20 +29,20 @@ from ganger.api.pages.templating import PageInParts, html_response, render_templ
 from ganger.api.suggestions import with_suggestion
 from ganger.api.tenants.answers import redact_page_values
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD, Kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.group_forest import MAX_TREE_LEVELS
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
-from ganger.domain.workloads.read_scope import scope_of, summarize_missing_rights
 from ganger.history.gaps import damage_notes, describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
 from ganger.history.times.present import default_period_end
+from ganger.interpreting.workloads.jobs.registry import READERS
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.interpreting.workloads.read_scope import scope_of, summarize_missing_rights
 from ganger.quota.tree import has_queues
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.case.case import SCHEDULED_KINDS

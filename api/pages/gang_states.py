@@ -5,11 +5,11 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
-from ganger.domain.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.kueue.stored import condition_of, has_finished, worker_cluster, workload_of_group
 from ganger.why.explaining.question import Question, count_ended_pods_by_group, group_verdict
 

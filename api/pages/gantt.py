@@ -11,10 +11,9 @@ from ganger.api.pages.formatting import amount_with_unit, display_name, format_u
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.links import Links
 from ganger.api.pages.page_cache import PageCache, make_timeout_check
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
@@ -22,6 +21,7 @@ from ganger.history.attempts import SCHEDULED, first_scheduled_moment_after
 from ganger.history.node_users import NodesHeld
 from ganger.history.timeline import DAY, MIN_POINTS, TimeWindow, build_timeline, window_from_log_start_to_now
 from ganger.history.times.moments import Moment
+from ganger.interpreting.gpus.cards import to_card_count
 from ganger.report.finished_jobs import jobs_with_longest_waits
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.rows import JobRow

@@ -16,16 +16,16 @@ from ganger.api.pages.key_figures import KeyFigure, cluster_usage_figures
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.routers.why import visible_unstarted_jobs
 from ganger.api.shared_results import MAX_AGE_US, Computed, SharedQuestion, SharedResults
-from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Outlook, Stage
-from ganger.domain.findings.shown import JobCounts, ShownFinding
-from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import by_count, format_gpus, gpu_noun
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.contention import pod_start_time
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Outlook, Stage
+from ganger.interpreting.findings.shown import JobCounts, ShownFinding
+from ganger.interpreting.gpus.cards import to_card_count
 from ganger.why.case.case import Case
 from ganger.why.checks.started import job_pod_counts
 from ganger.why.waiting.many_jobs import gpu_split_of

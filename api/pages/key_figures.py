@@ -5,18 +5,18 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.api.pages.formatting import resource_display_name, shorten_gpu_amounts
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, format_gpus, gpu_noun
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
-from ganger.domain.workloads.lives.runs import Activity, JobLife, length_of
-from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.job_progress import PodSetProgress
+from ganger.interpreting.gpus.cards import to_card_count
+from ganger.interpreting.workloads.lives.runs import Activity, JobLife, length_of
+from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.wait_lines import count_attempts_of_wait
 from ganger.why.case.case import Case

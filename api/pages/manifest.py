@@ -2,8 +2,8 @@
 
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.history.group_origins import GroupOrigins

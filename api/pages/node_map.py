@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.api.pages.frame import PageFrame
-from ganger.domain.describing.figures import LogMoment, ObjectRef
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.group_origins import GroupOrigins
+from ganger.interpreting.describing.figures import LogMoment, ObjectRef
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods

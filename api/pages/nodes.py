@@ -16,14 +16,14 @@ from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.pages.quota_bars import BarPart
 from ganger.api.url_parameters import copy_of_state_as_of
-from ganger.domain.admission.label_selectors import matches_labels, parse_label_selector
-from ganger.domain.gpus.cards import Gpus, filter_gpu_resources, to_card_count
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.wording import by_count, format_gpus
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
-from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.interpreting.admission.label_selectors import matches_labels, parse_label_selector
+from ganger.interpreting.gpus.cards import Gpus, filter_gpu_resources, to_card_count
+from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.tables.node_use import STATES, NodeUse, gpu_use_of_nodes
 from ganger.worker.cluster import Cluster
 

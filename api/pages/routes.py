@@ -39,9 +39,7 @@ from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of, parse_moment, state_as_of, state_for_user
 from ganger.audit.story.job_in_time import job_wait_chart_data
 from ganger.audit.story.past_job import PastJob
-from ganger.domain.describing.figures import VerdictKind, format_subject
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import wording
 from ganger.domain.kube.kinds import (
     COMPOSITE_POD_GROUP,
@@ -53,6 +51,7 @@ from ganger.domain.kube.kinds import (
     find_kind,
     not_found_error,
 )
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import nearest_name
 from ganger.history.excerpt import Excerpt, ExcerptBound
@@ -62,6 +61,7 @@ from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import gang_timeline_of
+from ganger.interpreting.describing.figures import VerdictKind, format_subject
 from ganger.questions.history_question import HistoryQuestion, read_entry_page
 from ganger.questions.named_objects import Purpose
 from ganger.store.catalog import stream_names

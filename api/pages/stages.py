@@ -2,7 +2,7 @@
 
 from typing import Final, Literal, NamedTuple
 
-from ganger.domain.findings.finding import Effect, Outlook, Stage
+from ganger.interpreting.findings.finding import Effect, Outlook, Stage
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import findings_to_show
 

@@ -9,7 +9,7 @@ from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.audit.story.rivals import Rivals
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.worker.cluster import Cluster
 

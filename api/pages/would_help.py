@@ -19,13 +19,13 @@ from ganger.api.pages.time_axis import axis_percent, time_ticks
 from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
-from ganger.domain.describing.figures import format_subject
-from ganger.domain.findings.finding import Fix
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.history.timeline import ResourceInTime
+from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.findings.finding import Fix
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
 from ganger.whatif.remedy_simulation import AffectedJob, TriedHelp, proved_remedies_by_name

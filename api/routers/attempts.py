@@ -19,11 +19,11 @@ from ganger.api.selection_query import SelectionQuery
 from ganger.api.subjects import parse_subject
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import Position, check_not_future
-from ganger.domain.describing.event_summaries import OUTCOME_LABELS
 from ganger.domain.errors import NotFound
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
 from ganger.history.selection import select_decisions
+from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster

@@ -11,7 +11,7 @@ from ganger.api.replies import json_reply
 from ganger.api.routers.objects import DryRun
 from ganger.api.schemas import Configuration, openapi_responses, schema_ref
 from ganger.api.url_parameters import At, state_as_of
-from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
+from ganger.interpreting.admission.configuration.write import CONFIGURATION, dump_configuration
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastStateRoute)
 

@@ -10,10 +10,10 @@ from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.url_parameters import From, To, parse_optional_moment, pick_aliased_parameter
-from ganger.domain.describing.difference import StateDifference
 from ganger.domain.errors import BadRequest
 from ganger.history.diff import diff_cluster_between
 from ganger.history.times.moments import MOMENT_FORMS
+from ganger.interpreting.describing.difference import StateDifference
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 

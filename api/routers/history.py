@@ -23,8 +23,8 @@ from ganger.api.url_parameters import (
     state_as_of,
 )
 from ganger.audit.story.items import StoryPage
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.history.history import EntryPage
 from ganger.history.job_subjects import find_owning_job
 from ganger.history.log_pages import LogPage

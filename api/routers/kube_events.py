@@ -34,12 +34,12 @@ from ganger.api.kubernetes.resource import CORE_EVENTS, GROUP_EVENTS, Resource
 from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.schemas import Object, ObjectList, openapi_responses
 from ganger.api.url_parameters import check_not_future
-from ganger.domain.admission.label_selectors import matches_labels
-from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import not_found_error
 from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io_v1, events_about_pod, recent_events
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
+from ganger.interpreting.admission.label_selectors import matches_labels
+from ganger.interpreting.describing.kube_events import KubeEvent
 from ganger.worker.cluster import Cluster
 
 _ERROR_CODES = (400, 404, 405, 410, 422, 429)

@@ -12,7 +12,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, copy_of_state_as_of, state_as_of
-from ganger.domain.describing.queue_listing import QueueListing
+from ganger.interpreting.describing.queue_listing import QueueListing
 from ganger.queue.listing import queue_listing_of
 from ganger.quota.listing import QuotaListing
 from ganger.quota.tree import build_quota_listing, filter_listing

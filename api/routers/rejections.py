@@ -33,8 +33,8 @@ from ganger.audit.rejections import (
     find_rejections,
     needs_examiner,
 )
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 

@@ -20,8 +20,8 @@ from ganger.api.shared_results import Computed, SharedQuestion
 from ganger.api.subjects import find_job_for_path, find_job_in_path, parse_path_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, parse_moment, state_as_of
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.state import State
 from ganger.history.gaps import asking_about_moment

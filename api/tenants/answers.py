@@ -40,8 +40,8 @@ from ganger.api.tenants.names import NameIndex
 from ganger.api.tenants.read_names import ReadNames
 from ganger.api.tenants.texts import ErrorTextRedactor, PageLink, TextRedactor, humanize_hidden_names
 from ganger.domain.errors import Forbidden, GangerError
-from ganger.domain.findings.phrase import QUEUE_KINDS, always_visible
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
+from ganger.domain.kube.phrase import QUEUE_KINDS, always_visible
 from ganger.domain.kube.wording import HIDDEN
 from ganger.report.rows import JobRow
 from ganger.store.chain import StoredEvent

@@ -6,12 +6,12 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, QUEUE_KINDS
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME
+from ganger.domain.kube.phrase import CROSS_NAMESPACE_KINDS, QUEUE_KINDS
 from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.wording import HIDDEN
-from ganger.domain.workloads.queues.volcano import DEFAULT_QUEUE
-from ganger.domain.workloads.read_kinds.autoscaler_status import is_status_subject
+from ganger.interpreting.workloads.queues.volcano import DEFAULT_QUEUE
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import is_status_subject
 
 NAMESPACE_FIELDS: Final = ("namespaceSelector", "namespaces")
 """The fields with which a cluster-wide object chooses namespaces. No tenant sees their values."""

@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from ganger.domain.kube.kinds import find_kind
-from ganger.domain.redaction.message_words import MESSAGE_WORDS
+from ganger.interpreting.redaction.message_words import MESSAGE_WORDS
 
 WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?")
 """A name, a uid, or the value of a label."""

@@ -21,7 +21,7 @@ from typing import Final
 from ganger.api.tenants.cluster_wide import is_queue, needs_cluster_wide_right
 from ganger.api.tenants.common_words import WORD, is_common_word, may_be_name
 from ganger.api.tenants.names import CLUSTER_WIDE, NameIndex, namespace_of
-from ganger.domain.findings.phrase import mask_namespace_and_name
+from ganger.domain.kube.phrase import mask_namespace_and_name
 from ganger.domain.kube.wording import HIDDEN
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"

@@ -1,7 +1,7 @@
 """Recognizes the resources and DeviceClasses that stand for GPUs and the like, by words in their names.
 
-The scheduler counts these devices, since they are what it can give to a Pod. `domain.gpus` determines what
-share of a card each one is.
+The scheduler counts these devices, since they are what it can give to a Pod. `interpreting.gpus` determines
+what share of a card each one is.
 """
 
 import re

@@ -10,11 +10,11 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.trimming.verdicts import ADMITTED, EVENT
+from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
+    from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 
 
 class HasManifests(Protocol):
@@ -46,7 +46,7 @@ class _LoggedVerdict(NamedTuple):
 
 def is_vague_verdict(words: VerdictObserved) -> bool:
     """Return whether the scheduler's message is empty or names no cause."""
-    from ganger.domain.workloads.gang_systems.registry import is_vague_message
+    from ganger.interpreting.workloads.gang_systems.registry import is_vague_message
 
     return not words.message or is_vague_message(words.message)
 
@@ -96,7 +96,7 @@ def gang_system_adapter(cluster: HasManifests, group: Group | None) -> "GangSyst
     """Return the adapter for the third-party system that defines `group`; None for a native or no group."""
     if group is None or not group.foreign:
         return None
-    from ganger.domain.workloads.gang_systems.registry import adapter_for_system
+    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_system
 
     return adapter_for_system(
         cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM_ANNOTATION]
@@ -107,7 +107,7 @@ def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
     """Return whether `group` is defined only by labels on its Pods."""
     if (system := gang_system_adapter(cluster, group)) is None:
         return False
-    from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
+    from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter
 
     return isinstance(system, PodLabelGangAdapter)
 

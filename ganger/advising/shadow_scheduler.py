@@ -16,11 +16,6 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_PODS, unmodelled_factors, unmodelled_scheduler_factors
 from ganger.advising.unmodelled_reasons import classify_reason, unmodelled_reasons_for_pods
-from ganger.domain.describing.advice import (
-    advice_if_binding_is_unfit,
-    advice_on_entity,
-    with_unmodelled_rules,
-)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
@@ -29,7 +24,12 @@ from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.interpreting.describing.advice import (
+    advice_if_binding_is_unfit,
+    advice_on_entity,
+    with_unmodelled_rules,
+)
+from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
 ATTEMPT_WINDOW_US: Final = 10 * SECOND

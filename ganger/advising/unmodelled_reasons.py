@@ -4,12 +4,6 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from ganger.advising.unread_kinds import needs_devices, unread_kinds_needed_by
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.rejection_reasons import (
-    REASONS_PREFIX,
-    parse_reason_counts,
-    to_kube_scheduler_format,
-)
 from ganger.domain.kube.kinds import (
     CSI_DRIVER,
     CSI_NODE,
@@ -32,7 +26,13 @@ from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds
-from ganger.domain.workloads.controllers.unlisted_capacity import (
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.rejection_reasons import (
+    REASONS_PREFIX,
+    parse_reason_counts,
+    to_kube_scheduler_format,
+)
+from ganger.interpreting.workloads.controllers.unlisted_capacity import (
     allocatable_resource_names,
     scheduler_resource_pairs,
 )

@@ -10,8 +10,8 @@ from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds, unread_device_kinds, unread_volume_kinds
-from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.read_scope import (
+from ganger.interpreting.workloads.jobs.owners import normalize_kind
+from ganger.interpreting.workloads.read_scope import (
     describe_unreadable,
     forbidden_resources,
     is_listing_forbidden,

@@ -13,10 +13,10 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.scale_up import autoscaler_of
-from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
-from ganger.domain.workloads.read_scope import (
+from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import autoscaler_status
+from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.interpreting.workloads.read_scope import (
     _has_listed_from_server,
     has_listed_all,
     is_listing_forbidden,

@@ -20,7 +20,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.changes import Change, Operation
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
@@ -32,6 +31,7 @@ from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.lasting_changes import namespace_concerned_by
+from ganger.interpreting.findings.changes import Change, Operation
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import Case
 

@@ -6,12 +6,12 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.findings.finding import Outlook, Stage
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun, plural
 from ganger.history.logged_rejections import LoggedRejection
+from ganger.interpreting.findings.finding import Outlook, Stage
 
 NOT_EXAMINED: Final = "not examined"
 

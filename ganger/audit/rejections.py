@@ -22,10 +22,8 @@ from ganger.audit.rejection_items import (
     to_item,
 )
 from ganger.audit.rejections_of_period import RejectionsOfPeriod
-from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import first_few, nearest_name
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.gaps import gap_notes
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import (
@@ -36,6 +34,8 @@ from ganger.history.selection import (
 )
 from ganger.history.times.moments import log_start_time
 from ganger.history.times.present import stopped_recorder_notes
+from ganger.interpreting.findings.finding import Outlook, Stage
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 

@@ -5,10 +5,10 @@ from operator import attrgetter
 from typing import Final
 
 from ganger.audit.refusals.reader import RefusalReader
-from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.selection import SelectedPeriod, object_events, require_schedulable
+from ganger.interpreting.findings.finding import Stage
 from ganger.worker.cluster import Cluster
 
 _FIRST_STEP: Final = 2_000

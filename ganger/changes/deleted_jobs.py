@@ -13,13 +13,13 @@ from msgspec.json import decode
 from ganger.changes.items import JobHarm
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
-from ganger.domain.describing.operations import grouped, is_namespace_deletion
-from ganger.domain.findings.changes import Action, Change, Operation
 from ganger.domain.kube.times import LATEST, SECOND, parse_rfc3339
 from ganger.domain.log.events import Event, ObjectObserved, PodUpdated
 from ganger.history.followed_pods import read_events_of
 from ganger.history.lives import log_subject_of_job
 from ganger.history.times.moments import Moment
+from ganger.interpreting.describing.operations import grouped, is_namespace_deletion
+from ganger.interpreting.findings.changes import Action, Change, Operation
 from ganger.report.rows import JobRow
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.checks.common.job_parts import metadata_of

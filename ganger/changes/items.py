@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.describing.figures import LogMoment
+from ganger.interpreting.describing.figures import LogMoment
 from ganger.why.answer.explanation import BlamedChange, HelpfulChange
 
 

@@ -19,14 +19,14 @@ from ganger.changes.stuck_jobs import StuckJobs
 from ganger.changes.tested_changes import can_be_judged
 from ganger.changes.victims import HarmSearch, OnProgress, Victim
 from ganger.changes.waiting_jobs import delayed_jobs
-from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.changes import Action, Change, Operation
-from ganger.domain.findings.headline import main_detail_of
-from ganger.domain.findings.phrase import Audience, Ref, always_visible
+from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
+from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.findings.changes import Action, Change, Operation
+from ganger.interpreting.findings.headline import main_detail_of
 from ganger.report.projection import ProjectionStopped, build_projection, estimate_projection_cost
 from ganger.report.rows import JobRow
 from ganger.store.errors import DamagedEvent

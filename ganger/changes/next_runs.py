@@ -12,11 +12,11 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Audience, Ref, always_visible
+from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.state.stored_manifests import parse_time_or
-from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.interpreting.findings.changes import Blame
+from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
+from ganger.interpreting.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.report.rows import JobRow
 from ganger.why.answer.concluding import shown_findings_and_prospect
 from ganger.why.blame.search import CUT_SHORT

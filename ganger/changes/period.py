@@ -3,9 +3,7 @@
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.event_summaries import describe_watch_gap
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.changes import Operation
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import NotWatched
 from ganger.history.gaps import describe_gaps, describe_gaps_at, gaps_between
@@ -14,6 +12,8 @@ from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.history.times.present import default_period_end, present_time, recorder_stop_time
+from ganger.interpreting.describing.event_summaries import describe_watch_gap
+from ganger.interpreting.findings.changes import Operation
 from ganger.why.case.case import NO_JOB, Case
 from ganger.worker.cluster import Cluster
 

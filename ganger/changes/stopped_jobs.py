@@ -8,16 +8,23 @@ from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
-from ganger.domain.describing.stop_words import describe_stop
-from ganger.domain.findings.changes import Blame, Change, Operation
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import OWN_FAILURES, PREEMPTIONS, JobStops, Stop, StopCause, StopDetail
 from ganger.domain.kube import kinds
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND
-from ganger.domain.workloads.jobs.lasting_kinds import is_service
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.stops import SettledStops, read_settled_stops, stops_of_job
 from ganger.history.times.moments import Moment
+from ganger.interpreting.describing.stop_words import describe_stop
+from ganger.interpreting.findings.changes import Blame, Change, Operation
+from ganger.interpreting.findings.stops import (
+    OWN_FAILURES,
+    PREEMPTIONS,
+    JobStops,
+    Stop,
+    StopCause,
+    StopDetail,
+)
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_service
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.report.rows import JobRow
 from ganger.why.blame.preemption import blame_for_preemption, repeat_preemption
 from ganger.why.blame.stopping_changes import explains_stop, names_no_reason

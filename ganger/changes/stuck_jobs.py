@@ -16,18 +16,18 @@ from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
-from ganger.domain.findings.changes import Action, Blame, Change, Operation
-from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.headline import main_detail_of
-from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import NODE
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
-from ganger.domain.workloads.jobs.reader import is_active
 from ganger.history.lookup.jobs import all_jobs, top_owner_of
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.changes import Action, Blame, Change, Operation
+from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
+from ganger.interpreting.findings.headline import main_detail_of
+from ganger.interpreting.workloads.jobs.daemon_pods import daemon_pods_among
+from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.answer.concluding import shown_findings_and_prospect

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection
 
-from ganger.domain.describing.operations import is_deletion_mark
-from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, FieldPath, Operation
 from ganger.domain.kube.kinds import NAMESPACE
-from ganger.domain.workloads.kind_traits import traits_of
+from ganger.interpreting.describing.operations import is_deletion_mark
+from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, FieldPath, Operation
+from ganger.interpreting.workloads.kind_traits import traits_of
 
 
 def can_be_judged(operation: Operation, refusing_namespaces: Collection[str] = ()) -> bool:

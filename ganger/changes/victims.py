@@ -7,11 +7,11 @@ from typing import NamedTuple, TypeAlias, TypeVar
 
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm
-from ganger.domain.findings.changes import Blame, Change, Operation
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import first_few
 from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.changes import Blame, Change, Operation
+from ganger.interpreting.findings.finding import Remedy
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.waiting.failed_checks import CheckGuard
 

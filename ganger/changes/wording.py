@@ -12,7 +12,7 @@ from ganger.changes.items import (
     ListedOperation,
     SearchProgress,
 )
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
 from ganger.why.answer.shown_changes import NOT_TESTED_MARK, change_lines
 

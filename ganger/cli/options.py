@@ -11,8 +11,8 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.domain.admission.label_selectors import LabelSelector, parse_label_selector
 from ganger.domain.kube.kinds import KINDS
+from ganger.interpreting.admission.label_selectors import LabelSelector, parse_label_selector
 from ganger.questions.moments import STORE_MOMENT_PATTERN, normalize_moment
 from ganger.questions.settings import DEFAULT_NAMESPACE, STDIO_PATH, ObservedCluster, Settings, is_store_file
 from ganger.sources.api_server.overrides import NO_OVERRIDES

@@ -21,7 +21,7 @@ def default_policy_config(name: str) -> "SchedulerConfigured":
 
 def read_scheduler_config(path: str) -> "SchedulerConfigured":
     """Read a KubeSchedulerConfiguration file. Raises CannotDo with all its faults."""
-    from ganger.domain.admission.configuration.read import read_configuration
+    from ganger.interpreting.admission.configuration.read import read_configuration
     from ganger.questions import manifest_files
 
     documents = manifest_files.read_configuration(path)

@@ -9,10 +9,10 @@ from threading import Thread
 from typing import Final, NamedTuple
 
 from ganger.cli.source.backends import open_question_backend
-from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Outlook
+from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Outlook
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import collect_notes, print_note
 from ganger.questions.settings import Settings

@@ -14,16 +14,16 @@ from ganger.advising.shadow_scheduler import ATTEMPT_WINDOW_US, ShadowScheduler
 from ganger.advising.unmodelled_reasons import unmodelled_reasons_for_pods
 from ganger.disagreements.minimal_manifests import Manifest
 from ganger.disagreements.smallest_example import smallest_example
-from ganger.domain.describing.advice import advice_if_binding_is_unfit
-from ganger.domain.describing.event_summaries import describe_advice
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.gaps import damage_notes
 from ganger.history.times.moments import Moment
+from ganger.interpreting.describing.advice import advice_if_binding_is_unfit
+from ganger.interpreting.describing.event_summaries import describe_advice
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler

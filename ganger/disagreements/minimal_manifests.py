@@ -7,12 +7,12 @@ name. A gang of another system becomes a PodGroup of Kubernetes.
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
-from ganger.domain.admission.api_types.storage import PersistentVolumeSource
-from ganger.domain.admission.claims.volumes import volume_sources_of
 from ganger.domain.kube import kinds
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
+from ganger.interpreting.admission.api_types.storage import PersistentVolumeSource
+from ganger.interpreting.admission.claims.volumes import volume_sources_of
 
 Manifest: TypeAlias = dict[str, Any]
 

@@ -26,7 +26,6 @@ from ganger.disagreements.minimal_manifests import (
     volume_manifests,
     with_claim_references,
 )
-from ganger.domain.describing.advice import recompute_advice
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.log.events import Advised, Event
@@ -35,6 +34,7 @@ from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.advice import recompute_advice
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of

@@ -12,18 +12,18 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.describing.contention import Occupants
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, pods_named_after
+from ganger.interpreting.describing.contention import Occupants
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.worker.cluster import Cluster
 
 _OBJECT_EVENTS: Final = (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)

@@ -6,18 +6,18 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
 from ganger.domain.log.events import PodAdded, PodPlaced
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
 from ganger.history.excerpt import Excerpt
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.selection import can_be_scheduled, object_events
 from ganger.history.times.moments import Moment
+from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster

@@ -7,12 +7,7 @@ from typing import NamedTuple, TypeAlias
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.describing.effects import format_entity
-from ganger.domain.describing.event_summaries import OUTCOME_LABELS, summarize_event
-from ganger.domain.describing.figures import format_subject
-from ganger.domain.describing.rejection_reasons import attempt_reasons
-from ganger.domain.findings.changes import FieldChange
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
@@ -21,6 +16,11 @@ from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt, pod_phase_in
 from ganger.history.read_object_changes import ObservedChangeDescriber
 from ganger.history.updates import compare_versions, version_in
+from ganger.interpreting.describing.effects import format_entity
+from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS, summarize_event
+from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.rejection_reasons import attempt_reasons
+from ganger.interpreting.findings.changes import FieldChange
 from ganger.store.chain import StoredEvent
 from ganger.worker.object_views import record_of
 

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
-from ganger.domain.findings.changes import Change
 from ganger.history.lasting_changes import read_single_changes
 from ganger.history.recent_versions import RecentVersions
+from ganger.interpreting.findings.changes import Change
 from ganger.worker.cluster import Cluster
 
 _FIRST_BLOCK: Final = 2_000

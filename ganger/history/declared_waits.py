@@ -10,23 +10,23 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
-from ganger.domain.workloads.creation.refusals import may_report_refusal
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.lives.demand import QUEUED_KINDS
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
-from ganger.domain.workloads.trimming.verdicts import ADMITTED
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.lives import ObjectLife, log_subject_of_job
 from ganger.history.lookup.gang_declarations import DeclarationReader, GangDeclaration, owners_in
+from ganger.interpreting.workloads.creation.refusals import may_report_refusal
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
+from ganger.interpreting.workloads.lives.demand import QUEUED_KINDS
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.interpreting.workloads.trimming.verdicts import ADMITTED
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster

@@ -2,11 +2,11 @@
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.difference import StateDifference, diff_states
 from ganger.domain.state.state import State
 from ganger.history.gaps import damage_notes
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
+from ganger.interpreting.describing.difference import StateDifference, diff_states
 from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
 from ganger.worker.cluster import Cluster
 

@@ -5,12 +5,10 @@ from functools import cached_property
 from itertools import takewhile
 from typing import Final
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, PodAdded, PodUpdated
-from ganger.domain.workloads.lives.logged_job import LoggedJob
-from ganger.domain.workloads.lives.runs import are_first_pods
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_pods import (
     decode_in_order,
@@ -21,6 +19,8 @@ from ganger.history.followed_pods import (
 from ganger.history.lives import ObjectLife, log_subject_of_job
 from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
+from ganger.interpreting.workloads.lives.logged_job import LoggedJob
+from ganger.interpreting.workloads.lives.runs import are_first_pods
 
 _SEEN_LATE_US: Final = 5 * SECOND
 """An object that is so much older than its first event was created while the log did not follow it."""

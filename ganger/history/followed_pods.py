@@ -8,15 +8,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.stops import StopCause, StopSign
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, LifeStage, PodLife
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.stops.signs import SubjectSign, signs_in
+from ganger.interpreting.findings.stops import StopCause, StopSign
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US, LifeStage, PodLife
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.interpreting.workloads.stops.signs import SubjectSign, signs_in
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster

@@ -6,7 +6,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.event_summaries import describe_watch_gap
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -14,6 +13,7 @@ from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log.events import NotWatched
 from ganger.domain.state.state import State
 from ganger.history.times.present import OVERDUE_US
+from ganger.interpreting.describing.event_summaries import describe_watch_gap
 from ganger.record.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.store.errors import DamagedEvent, describe_harmful_damage
 from ganger.store.log import EventLog

@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.phrase import Ref, always_visible
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.log.events import PodGroupAdded
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
@@ -65,10 +65,10 @@ class GroupOrigins:
     def _read_origin_from_log(self, subject: str) -> _Origin | None:
         if self._log is None or Ref.parse(subject).kind != POD_GROUP.name:
             return None
-        from ganger.domain.workloads.gang_systems.registry import (
+        from ganger.interpreting.workloads.gang_systems.registry import (
             adapter_for_system,
         )  # a simulated cluster loads no adapter
-        from ganger.domain.workloads.jobs.owners import owning_job_of
+        from ganger.interpreting.workloads.jobs.owners import owning_job_of
 
         events = self._log.history(subject)
         stored = next((each for each in events if each.type == PodGroupAdded.__name__), None)

@@ -13,8 +13,6 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
-from ganger.domain.describing.event_summaries import summarize_event
-from ganger.domain.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, rfc3339_micro
@@ -39,6 +37,8 @@ from ganger.domain.state.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.history.gaps import gaps_between
 from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
+from ganger.interpreting.describing.event_summaries import summarize_event
+from ganger.interpreting.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.skipped_damage import left_out_if_unreadable
@@ -228,7 +228,7 @@ class _PendingPeriod(NamedTuple):
 
 
 def pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
-    from ganger.domain.workloads.lives.follower import PodFollower  # `get` starts sooner without it
+    from ganger.interpreting.workloads.lives.follower import PodFollower  # `get` starts sooner without it
 
     wait: _PendingPeriod | None = None
     follower = PodFollower(None)

@@ -15,16 +15,16 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
-from ganger.domain.workloads.jobs.registry import READERS
 from ganger.history.lives import log_subject_of_job
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
+from ganger.interpreting.workloads.jobs.registry import READERS
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 

@@ -4,7 +4,15 @@ import uuid
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ganger.domain.describing.kube_events import (
+from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, POD, kind_named
+from ganger.domain.kube.times import rfc3339, rfc3339_micro
+from ganger.domain.log.events import Added, Event, GroupAttempted, PodAdded, PodNominated
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.stored_manifests import read_metadata
+from ganger.history.history import require_attempt_payload, stored_events_of
+from ganger.interpreting.describing.kube_events import (
     HOUR,
     EventAggregator,
     KubeEvent,
@@ -14,14 +22,6 @@ from ganger.domain.describing.kube_events import (
     WholeClusterView,
     kube_events_caused_by,
 )
-from ganger.domain.errors import CorruptLog
-from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, POD, kind_named
-from ganger.domain.kube.times import rfc3339, rfc3339_micro
-from ganger.domain.log.events import Added, Event, GroupAttempted, PodAdded, PodNominated
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
-from ganger.domain.state.stored_manifests import read_metadata
-from ganger.history.history import require_attempt_payload, stored_events_of
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

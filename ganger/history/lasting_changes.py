@@ -10,29 +10,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.describing.field_changes import changed_fields
-from ganger.domain.describing.operations import pool_of
-from ganger.domain.describing.recoveries import PAUSE_US, can_take_back, is_worsening, with_recoveries_applied
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.changes import (
-    DELETION_MARK,
-    SCHEDULER_CONFIGURATION,
-    Action,
-    Change,
-    FieldChange,
-    FieldPath,
-    ListItem,
-)
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import kinds
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import Event, NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.domain.workloads.kind_traits import candidate_kinds, traits_of
 from ganger.history.gaps import gaps_between
 from ganger.history.recent_versions import RecentVersions, Version
 from ganger.history.routine_changes import (
@@ -44,6 +28,27 @@ from ganger.history.routine_changes import (
     lacks_former_volume,
     without_parts_of_nodes,
 )
+from ganger.interpreting.admission.configuration.write import dump_configuration
+from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.describing.operations import pool_of
+from ganger.interpreting.describing.recoveries import (
+    PAUSE_US,
+    can_take_back,
+    is_worsening,
+    with_recoveries_applied,
+)
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.findings.changes import (
+    DELETION_MARK,
+    SCHEDULER_CONFIGURATION,
+    Action,
+    Change,
+    FieldChange,
+    FieldPath,
+    ListItem,
+)
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.kind_traits import candidate_kinds, traits_of
 from ganger.worker.folded_log import first_state
 
 _RESOURCES: Final = frozenset(each.resource for each in (kinds.POD, *candidate_kinds().values()))

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER

@@ -18,19 +18,19 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.describing.rejection_reasons import (
+from ganger.domain.log.events import GroupAttempted, VerdictObserved
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
+from ganger.history.times.moments import Moment
+from ganger.interpreting.describing.rejection_reasons import (
     VAGUE_REASONS,
     attempt_message,
     attempt_reasons,
     message_reasons,
 )
-from ganger.domain.findings.finding import Stage
-from ganger.domain.log.events import GroupAttempted, VerdictObserved
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.workloads.queues.refusals import is_over_kai_queue
-from ganger.domain.workloads.trimming.verdicts import ADMITTED, GATED
-from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
-from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.queues.refusals import is_over_kai_queue
+from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, GATED
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT

@@ -9,19 +9,12 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import asdict
 
-from ganger.domain.describing.contention import (
-    Occupants,
-    users_of_contested_resource,
-    younger_jobs_started_first,
-)
-from ganger.domain.describing.figures import Holder
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.history.arrivals import LaterArrivals
 from ganger.history.attempts import SCHEDULED, AttemptInTime, attempts_of
 from ganger.history.followed_pods import lives_of_pods
@@ -34,6 +27,13 @@ from ganger.history.wait import (
     deleted_overtakers,
     sum_capacity_usage,
 )
+from ganger.interpreting.describing.contention import (
+    Occupants,
+    users_of_contested_resource,
+    younger_jobs_started_first,
+)
+from ganger.interpreting.describing.figures import Holder
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.store.log import MAX_POSITION
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster import Cluster

@@ -5,19 +5,19 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.describing.event_summaries import summarize_event
-from ganger.domain.describing.field_changes import changed_fields
-from ganger.domain.describing.figures import format_subject
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, FieldChange
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.history.history import to_history_entries
 from ganger.history.updates import version_in
+from ganger.interpreting.admission.configuration.write import dump_configuration
+from ganger.interpreting.describing.event_summaries import summarize_event
+from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, FieldChange
+from ganger.interpreting.findings.edits import Manifest
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

@@ -5,15 +5,15 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.findings.stops import Stop
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.recent_versions import is_dump
+from ganger.interpreting.findings.stops import Stop
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.worker.cluster import Cluster
 
 _NEAR_EVENTS: Final = 300

@@ -12,25 +12,25 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.describing.change_words import describe_fields, format_value
-from ganger.domain.findings.changes import FieldChange
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Audience, Phrase, Ref, join_phrases, refs_in
 from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.phrase import Audience, Phrase, Ref, join_phrases, refs_in
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted, subject_of_read_object
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_kind import JOB_KIND
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
-from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, parse_declared_readers
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, has_only_conditions
-from ganger.domain.workloads.reporters.disruptions import DEACTIVATED
-from ganger.domain.workloads.reporters.kubelet import HOOK
+from ganger.interpreting.describing.change_words import describe_fields, format_value
+from ganger.interpreting.findings.changes import FieldChange
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader
+from ganger.interpreting.workloads.jobs.registry import READER_OF, ReadersByKind, parse_declared_readers
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS, has_only_conditions
+from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
+from ganger.interpreting.workloads.reporters.kubelet import HOOK
 from ganger.store.chain import StoredEvent
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster

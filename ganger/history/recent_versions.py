@@ -6,12 +6,12 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Added, Deleted, Event, ObjectGone, ObjectObserved, Updated, kind_of
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
+from ganger.interpreting.findings.edits import Manifest
 from ganger.store.chain import StoredEvent
 from ganger.store.log import NODE_EVENTS, EventLog
 from ganger.worker.cluster import Cluster

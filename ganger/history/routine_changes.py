@@ -4,17 +4,17 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from ganger.domain.admission.api_types.meta import generated_prefix
-from ganger.domain.describing.field_changes import changed_fields, value_at
-from ganger.domain.describing.recoveries import NODE_START_US
-from ganger.domain.findings.changes import DELETION_MARK, Action, Change, FieldChange, ListItem
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import NODE, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, Kind
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
-from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.kind_traits import traits_of
+from ganger.interpreting.admission.api_types.meta import generated_prefix
+from ganger.interpreting.describing.field_changes import changed_fields, value_at
+from ganger.interpreting.describing.recoveries import NODE_START_US
+from ganger.interpreting.findings.changes import DELETION_MARK, Action, Change, FieldChange, ListItem
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.jobs.pods_of_jobs import qualified_kind
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.kind_traits import traits_of
 
 _PROVISIONED_NAME: Final = re.compile(r"pvc-[0-9a-f-]{36}")
 """A provisioner names a volume after the uid of its claim."""

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from ganger.advising.logged_advice import ADVISED, newest_decisions
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.history.excerpt import Excerpt
 from ganger.history.lives import descendant_group_events, find_root_composites

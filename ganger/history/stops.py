@@ -13,29 +13,14 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopSign
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.lives.logged_job import LoggedJob
-from ganger.domain.workloads.lives.pod_life import PodLife
-from ganger.domain.workloads.lives.runs import JobLife
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.stops.merging import merge_signs
-from ganger.domain.workloads.stops.pod_names import PodNames
-from ganger.domain.workloads.stops.signs import POD_COLLECTOR, SubjectSign, signs_in, signs_in_object
 from ganger.history.followed_pods import (
     UNREAD_TYPES,
     awaits_node_events,
@@ -49,6 +34,21 @@ from ganger.history.preemptors import find_preemptor
 from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
 from ganger.history.times.moments import log_start_time
+from ganger.interpreting.findings.stops import FAILURES, JobStops, Stop, StopSign
+from ganger.interpreting.workloads.jobs.job_view import JobView, view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.jobs.reader import JobPart
+from ganger.interpreting.workloads.lives.logged_job import LoggedJob
+from ganger.interpreting.workloads.lives.pod_life import PodLife
+from ganger.interpreting.workloads.lives.runs import JobLife
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.interpreting.workloads.stops.merging import merge_signs
+from ganger.interpreting.workloads.stops.pod_names import PodNames
+from ganger.interpreting.workloads.stops.signs import POD_COLLECTOR, SubjectSign, signs_in, signs_in_object
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipped_events
 from ganger.worker.cluster import Cluster

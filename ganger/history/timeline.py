@@ -13,11 +13,10 @@ import msgspec
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import wait_start_time
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found_error
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -29,6 +28,7 @@ from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.node_users import NodesHeld, attempts_and_node_users_of
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.history.times.present import default_period_end, present_time, stopped_recorder_notes
+from ganger.interpreting.describing.contention import wait_start_time
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import MAX_POSITION
 from ganger.store.skipped_damage import skip_or_raise, skipping_damage

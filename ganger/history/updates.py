@@ -6,14 +6,14 @@ from typing import Final, NamedTuple, TypeAlias
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.describing.change_words import without_implied_fields
-from ganger.domain.describing.field_changes import changed_fields
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.changes import FieldChange
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import REPORT_KINDS
+from ganger.interpreting.describing.change_words import without_implied_fields
+from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.findings.changes import FieldChange
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 

@@ -8,16 +8,6 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.contention import (
-    Contention,
-    Occupants,
-    entity_wait_start_time,
-    find_contested_resource,
-    users_of_contested_resource,
-    wait_start_time,
-    younger_jobs_started_first,
-)
-from ganger.domain.describing.figures import Holder, Overtaker
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.resources import effective_requests, to_quantity
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
@@ -27,14 +17,24 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.history.arrivals import LaterArrivals
 from ganger.history.followed_pods import lives_of_pods
 from ganger.history.history import decode_attempt, newest_event_of
 from ganger.history.lookup.jobs import top_level_job_of
 from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
+from ganger.interpreting.describing.contention import (
+    Contention,
+    Occupants,
+    entity_wait_start_time,
+    find_contested_resource,
+    users_of_contested_resource,
+    wait_start_time,
+    younger_jobs_started_first,
+)
+from ganger.interpreting.describing.figures import Holder, Overtaker
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in

@@ -4,13 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.operations import grouped, is_note
-from ganger.domain.describing.recoveries import NODE_START_US, is_improvement
-from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import kinds
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.kind_traits import traits_of
 from ganger.history.lasting_changes import (
     changes_between_versions,
     versions_for_namespace,
@@ -18,6 +14,10 @@ from ganger.history.lasting_changes import (
 )
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.recent_versions import RecentVersions, Version
+from ganger.interpreting.describing.operations import grouped, is_note
+from ganger.interpreting.describing.recoveries import NODE_START_US, is_improvement
+from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
+from ganger.interpreting.workloads.kind_traits import traits_of
 
 _LONGEST_REPLY_US: Final = 60 * SECOND
 _BOOKKEEPING: Final = (("metadata", "annotations"), ("metadata", "finalizers"))

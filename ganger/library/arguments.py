@@ -7,8 +7,8 @@ from datetime import datetime, timedelta
 from os import PathLike, fspath
 from typing import TypeAlias
 
-from ganger.domain.admission.given_objects import ManifestOrModel, ObjectModel, as_manifest
 from ganger.history.times.written_times import format_in_utc
+from ganger.interpreting.admission.given_objects import ManifestOrModel, ObjectModel, as_manifest
 from ganger.questions.errors import CannotDo, format_os_error
 from ganger.questions.manifest_files import PastedText
 from ganger.questions.moments import normalize_moment

@@ -1,11 +1,11 @@
 """Read-only views of a State, for users. The State's own fields can change in any release."""
 
-from ganger.domain.describing.effects import GroupQuorum, read_quorum
-from ganger.domain.describing.queue_listing import QueuedEntity, list_queue
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.wording import nearest_name
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.effects import GroupQuorum, read_quorum
+from ganger.interpreting.describing.queue_listing import QueuedEntity, list_queue
 
 
 def queue_of(state: State, now: int | None = None) -> tuple[QueuedEntity, ...]:

@@ -4,7 +4,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, StrictFloat, StrictInt
 
-from ganger.domain.admission.api_types.structs import json_field_name
+from ganger.interpreting.admission.api_types.structs import json_field_name
 
 Int32 = Annotated[StrictInt, Field(json_schema_extra={"format": "int32"})]
 Int64 = Annotated[StrictInt, Field(json_schema_extra={"format": "int64"})]

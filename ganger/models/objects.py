@@ -1,4 +1,4 @@
-"""The models of admission's structs in `domain/admission/api_types/`.
+"""The models of admission's structs in `ganger/interpreting/admission/api_types/`.
 
 This file is generated. Edit the structs, and run `pytest tests/models --rewrite-golden`.
 """

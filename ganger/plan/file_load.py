@@ -10,7 +10,7 @@ from ganger.simulate.traces import read_trace
 from ganger.store.files.compression import is_exported_log, open_archive, reject_backup
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.jobs.job_kind import JobKind
+    from ganger.interpreting.workloads.jobs.job_kind import JobKind
 
 _MANIFEST_START: Final = re.compile(rb"\A[\s\[]*\{|^(?:- )?(?:apiVersion|kind|items):", re.MULTILINE)
 """The beginning of JSON, or a line of a manifest in YAML."""

@@ -13,13 +13,13 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import filter_gpu_resources, node_cards
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import SECOND
 from ganger.domain.nodes.eligibility import fits_if_empty
-from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.quota.stop_reasons import cluster_queue_of
 from ganger.domain.state.stored_manifests import read_node
+from ganger.interpreting.gpus.cards import filter_gpu_resources, node_cards
+from ganger.interpreting.quota.objects import KueueWorkload, QuotaObjects
+from ganger.interpreting.quota.stop_reasons import cluster_queue_of
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.node_pool import any_pod_selects_node_name
 from ganger.plan.queues.objects import quota_objects_over_time

@@ -10,19 +10,19 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.counts import GpuCounts
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Event, NodeAdded
 from ganger.domain.nodes.eligibility import fits_if_empty
-from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_pod_template_spec, read_node
+from ganger.interpreting.gpus.cards import Gpus
+from ganger.interpreting.gpus.counts import GpuCounts
+from ganger.interpreting.quota.objects import KueuePodSet
 from ganger.simulate.traces import NAMESPACE, Trace
 from ganger.worker.clocks import VIRTUAL_START_US
 

@@ -15,14 +15,14 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.stops import StopCause, StopSign
-from ganger.domain.gpus.cards import filter_gpu_resources
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
-from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS
-from ganger.domain.workloads.lives.members import members_of
-from ganger.domain.workloads.lives.pod_life import PodLife
-from ganger.domain.workloads.stops.merging import merge_signs
+from ganger.interpreting.findings.stops import StopCause, StopSign
+from ganger.interpreting.gpus.cards import filter_gpu_resources
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MAX_PODS
+from ganger.interpreting.workloads.lives.members import members_of
+from ganger.interpreting.workloads.lives.pod_life import PodLife
+from ganger.interpreting.workloads.stops.merging import merge_signs
 from ganger.plan.load import LoadGroup, LoadJob, LoadPods, TemplateIndex
 from ganger.report.rows import JobRow
 

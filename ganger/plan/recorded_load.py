@@ -28,11 +28,11 @@ from ganger.domain.state.stored_manifests import (
     creation_time_or,
 )
 from ganger.domain.state.totals import is_extended_resource
-from ganger.domain.workloads.jobs.lasting_kinds import PER_NODE_KINDS
-from ganger.domain.workloads.jobs.owners import OwnerMetadata, is_daemon_or_mirror_pod
-from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.times.moments import Moment
+from ganger.interpreting.workloads.jobs.lasting_kinds import PER_NODE_KINDS
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata, is_daemon_or_mirror_pod
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MAX_PODS
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.plan.load import KueueChange, Load, LoadJob, LoadNode, NodeChange, TemplateIndex
 from ganger.plan.recorded_jobs import (
     CLAIM_DEVICES,

@@ -17,21 +17,21 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.observing.gangs.memberships import suffixed_gang_key
-from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state import objects
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
-from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS
-from ganger.domain.workloads.jobs.registry import READERS, kind_names
-from ganger.domain.workloads.lives.demand import DatedDemand
-from ganger.domain.workloads.lives.pod_life import PodLife, SeenTime
-from ganger.domain.workloads.lives.runs import job_life
-from ganger.domain.workloads.queues.kueue.reading import ParsedKueueObjects
-from ganger.domain.workloads.queues.kueue.workloads import admission_gate_annotation
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
+from ganger.interpreting.quota.objects import KueuePodSet, KueueWorkload
+from ganger.interpreting.workloads.creation.template_defaults import template_as_created
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MAX_PODS
+from ganger.interpreting.workloads.jobs.registry import READERS, kind_names
+from ganger.interpreting.workloads.lives.demand import DatedDemand
+from ganger.interpreting.workloads.lives.pod_life import PodLife, SeenTime
+from ganger.interpreting.workloads.lives.runs import job_life
+from ganger.interpreting.workloads.queues.kueue.reading import ParsedKueueObjects
+from ganger.interpreting.workloads.queues.kueue.workloads import admission_gate_annotation
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.plan.load import KueueDelays, LoadJob, LoadWorkload, TemplateIndex
 from ganger.plan.recorded_jobs import (
     CLAIM_DEVICES,

@@ -12,16 +12,16 @@ from typing import Any, Final, NoReturn
 
 from msgspec.structs import replace
 
-from ganger.domain.creation.defaults import with_pod_defaults
 from ganger.domain.kube.times import LATEST, rfc3339
-from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS
-from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
-from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
-from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
+from ganger.interpreting.creation.defaults import with_pod_defaults
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MAX_PODS
+from ganger.interpreting.workloads.jobs.readers.batch import parallel_pod_count
+from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
+from ganger.interpreting.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.recorded_load import LoadBuilder
 from ganger.sources.reading.files import open_file_source

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.findings.phrase import Ref, always_visible
+from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.kube.times import rfc3339
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.gaps import damage_notes

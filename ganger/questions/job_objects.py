@@ -12,12 +12,12 @@ from typing import Any, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE
-from ganger.domain.admission.documents import Document
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, kind_of
-from ganger.domain.workloads.jobs.owners import controller_reference
-from ganger.domain.workloads.jobs.pods_of_jobs import (
+from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE
+from ganger.interpreting.admission.documents import Document
+from ganger.interpreting.workloads.jobs.owners import controller_reference
+from ganger.interpreting.workloads.jobs.pods_of_jobs import (
     ExpandedJob,
     expand_job,
     is_named_by_jobs,
@@ -209,7 +209,9 @@ def _validate_scheduling(document: Document) -> None:
     is_of_job = is_of_known_job_kind(document.value) or is_named_by_jobs(document.value)
     if not is_of_job or not _has_field(document.value.get("spec"), "scheduling"):
         return
-    from ganger.domain.workloads.validation.operators.registry import raise_if_scheduling_is_invalid  # slow
+    from ganger.interpreting.workloads.validation.operators.registry import (
+        raise_if_scheduling_is_invalid,  # slow
+    )
 
     with _naming_location(document):
         raise_if_scheduling_is_invalid(document.value)

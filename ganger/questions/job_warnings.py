@@ -7,8 +7,8 @@ from typing import Any, TypeAlias
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.workloads.jobs.declared_gangs import describe_ignored_gang
-from ganger.domain.workloads.jobs.pods_of_jobs import ExpandedJob
+from ganger.interpreting.workloads.jobs.declared_gangs import describe_ignored_gang
+from ganger.interpreting.workloads.jobs.pods_of_jobs import ExpandedJob
 from ganger.questions.notes import warn
 
 ServedSchedulers: TypeAlias = Callable[[], Collection[str] | None]

@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from ganger.audit.rejections import Paging, RejectionFilter
     from ganger.audit.story.items import StoryPage
     from ganger.changes.items import Changes
-    from ganger.domain.describing.queue_listing import QueueListing
-    from ganger.domain.findings.phrase import Ref
+    from ganger.domain.kube.phrase import Ref
     from ganger.history.history import EntryPage
     from ganger.history.log_pages import LogPage
     from ganger.history.times.moments import Moment
+    from ganger.interpreting.describing.queue_listing import QueueListing
     from ganger.questions.history_question import HistoryQuestion
     from ganger.questions.requested_changes import WhatIfOptions
     from ganger.quota.listing import QuotaListing

@@ -10,11 +10,11 @@ from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, overload
 
-from ganger.domain.admission.configuration.write import CONFIGURATION
-from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
+from ganger.interpreting.admission.configuration.write import CONFIGURATION
+from ganger.interpreting.admission.documents import MAX_JSON_VALUES, Document
+from ganger.interpreting.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import format_kind_counts, print_note, warn
 from ganger.sources.saved.reader import read_saved_files
@@ -22,7 +22,7 @@ from ganger.store.errors import BadArchive
 from ganger.store.files.compression import reject_log_or_backup
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.jobs.job_kind import JobKind
+    from ganger.interpreting.workloads.jobs.job_kind import JobKind
 
 STANDARD_INPUT = "-"
 
@@ -97,7 +97,7 @@ def read_manifests(
     Raises CannotDo for a missing path or no manifests, and BadRequest with the location for bad syntax.
     """
     from ganger.domain.state.labelled_manifests import groups_implied_by_pods
-    from ganger.domain.workloads.jobs.pods_of_jobs import owners_of_given_pods
+    from ganger.interpreting.workloads.jobs.pods_of_jobs import owners_of_given_pods
 
     documents: list[Document] = []
     left_out: list[dict[str, Any]] = []
@@ -145,7 +145,7 @@ def _looks_like_saved_cluster(objects: Sequence[Any]) -> bool:
 
 def read_job_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
     """Read the JobKind declarations in `paths`. Raises CannotDo for a missing file, and BadRequest."""
-    from ganger.domain.workloads.user_job_kinds import parse_job_kinds
+    from ganger.interpreting.workloads.user_job_kinds import parse_job_kinds
 
     documents = (each for path in paths for each in _documents_in(path, recursive=False))
     return parse_job_kinds((each.value, each.location) for each in documents)

@@ -14,8 +14,8 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, find_kind, kind_named
+from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.wording import count_noun, nearest_name
 from ganger.questions.notes import print_note
 from ganger.questions.targets import NamedObject, NameQuery, split_name
@@ -306,9 +306,9 @@ class NameResolver:
         """Describe the last recorded eviction in the Pod's job; empty for none, or a job of another name."""
         if not self._cluster.is_observed or pod not in self._state.pods:
             return ""
-        from ganger.domain.describing.stop_words import describe_last_eviction
-        from ganger.domain.workloads.jobs.owners import owning_job_of
         from ganger.history.stops import stops_of_job
+        from ganger.interpreting.describing.stop_words import describe_last_eviction
+        from ganger.interpreting.workloads.jobs.owners import owning_job_of
 
         job = owning_job_of(self._cluster.manifest_at(self._state.pods[pod].manifest)["metadata"])
         if job is None or Ref.parse(job).name != job_name:
@@ -348,7 +348,7 @@ def find_stored_kind(name: str) -> Kind | None:
     """Return the Kind for a name such as `pod` or `podgroup.scheduling.volcano.sh`; None for job kinds."""
     if "." not in name:
         return find_kind(name)
-    from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
+    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
 
     short, _, group = name.lower().partition(".")
     kind = find_kind(short)

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.read_scope import (
+from ganger.history.times.moments import Moment as LogMoment
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.read_scope import (
     SNAPSHOT_SOURCES,
     has_listed_all,
     scope_of,
     summarize_missing_rights,
 )
-from ganger.history.times.moments import Moment as LogMoment
 from ganger.questions.archives import display_name_of, rereadable_path
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import ProgressBar, format_kind_counts, print_note, progress_bar

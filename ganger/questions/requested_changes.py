@@ -8,15 +8,15 @@ from typing import Any, NamedTuple
 
 from msgspec import structs
 
-from ganger.domain.admission.documents import Document
 from ganger.domain.errors import NotFound, Refused
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import KINDS, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.registry import readers_with
-from ganger.domain.workloads.kubectl_apply import find_crd, validate_kinds_installed
-from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
+from ganger.interpreting.admission.documents import Document
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.jobs.registry import readers_with
+from ganger.interpreting.workloads.kubectl_apply import find_crd, validate_kinds_installed
+from ganger.interpreting.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
 from ganger.questions.errors import CannotDo
 from ganger.questions.manifest_files import Manifests, PastedText, add_location_to_errors, read_manifests
 from ganger.questions.named_objects import ResolvedName, is_well_known_kind, require_objects_exist

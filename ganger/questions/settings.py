@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.jobs.job_kind import JobKind
+    from ganger.interpreting.workloads.jobs.job_kind import JobKind
 
 DEFAULT_STORE = "ganger.db"
 DEFAULT_CLUSTER = "default"

@@ -4,15 +4,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import (
+from ganger.domain.state.state import State
+from ganger.history.gaps import describe_gaps_at
+from ganger.interpreting.describing.contention import (
     find_contested_resource,
     users_of_contested_resource,
     younger_jobs_started_first,
 )
-from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing, list_queue
-from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.history.gaps import describe_gaps_at
+from ganger.interpreting.describing.queue_listing import QueuedEntity, QueueListing, list_queue
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.store.skipped_damage import skipped_events, skipping_damage
 from ganger.worker.cluster import Cluster
 

@@ -13,7 +13,15 @@ from ganger.advising.scheduler_verdicts import (
     gang_system_adapter,
     last_admission_verdict,
 )
-from ganger.domain.describing.queue_listing import (
+from ganger.domain.kube.phrase import Audience, Ref, join_phrases
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.events import VerdictObserved
+from ganger.domain.state.objects import Group
+from ganger.domain.state.pre_bind import find_binding_blocker
+from ganger.domain.state.queue import Lane
+from ganger.domain.state.state import State
+from ganger.history.gaps import describe_gaps_at
+from ganger.interpreting.describing.queue_listing import (
     BINDING,
     QueuedEntity,
     QueueListing,
@@ -23,18 +31,10 @@ from ganger.domain.describing.queue_listing import (
     queue_sort_key,
     shown_lane_of,
 )
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.headline import sort_headline_first
-from ganger.domain.findings.phrase import Audience, Ref, join_phrases
-from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.events import VerdictObserved
-from ganger.domain.state.objects import Group
-from ganger.domain.state.pre_bind import find_binding_blocker
-from ganger.domain.state.queue import Lane
-from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
-from ganger.history.gaps import describe_gaps_at
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.findings.headline import sort_headline_first
+from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.explaining.members_that_differ import cause_of_member_mismatch
@@ -100,8 +100,8 @@ def with_jobs_and_order_of_kueue(
     cluster: Cluster, state: State, now: int, listing: QueueListing
 ) -> QueueListing:
     """Name the job of each Workload, and number the gated ones in the order of their ClusterQueue."""
-    from ganger.domain.quota import order
-    from ganger.domain.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
+    from ganger.interpreting.quota import order
+    from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
     from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
     queues = KueueSnapshot(Case(cluster, state, now, Ref("", "", "")))

@@ -7,15 +7,21 @@ from msgspec.structs import replace
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU, to_quantity
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, sum_by_resource
-from ganger.domain.quota.kai import GPU
-from ganger.domain.quota.volcano import max_resources_of_queue
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
-from ganger.domain.workloads.queues.gang_queues import GangQueueReader
-from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE
-from ganger.domain.workloads.queues.kai_shares import fair_shares_in
-from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
+from ganger.interpreting.quota.gang_queues import (
+    ByResource,
+    GangQueue,
+    GangQueues,
+    QueuedGang,
+    sum_by_resource,
+)
+from ganger.interpreting.quota.kai import GPU
+from ganger.interpreting.quota.volcano import max_resources_of_queue
+from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt
+from ganger.interpreting.workloads.queues.gang_queues import GangQueueReader
+from ganger.interpreting.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE
+from ganger.interpreting.workloads.queues.kai_shares import fair_shares_in
+from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.quota.listing import (
     QueuesOfSystem,
     QuotaFigures,

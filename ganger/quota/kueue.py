@@ -9,13 +9,13 @@ from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.quota.answers import QueueStop
-from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode
-from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.state import State
-from ganger.domain.workloads.queues.kueue.reading import kueue_reading
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.read_object_changes import job_of_workload
+from ganger.interpreting.quota.answers import QueueStop
+from ganger.interpreting.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode
+from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.quota.listing import (
     QueuesOfSystem,
     QuotaFigures,

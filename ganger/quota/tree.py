@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.history.gaps import asking_about_moment, describe_gaps_at
+from ganger.interpreting.workloads.read_scope import forbidden_resources
 from ganger.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
 from ganger.worker.cluster import Cluster
 

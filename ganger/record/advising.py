@@ -8,10 +8,10 @@ from ganger.advising.adviser import Adviser
 from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.needed_kinds import is_read_only_kind
-from ganger.domain.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.needed_kinds import is_read_only_kind
+from ganger.interpreting.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
 from ganger.record.gaps import MIN_GAP_US, GapTracker
 from ganger.record.obstacles import Obstacle

@@ -11,10 +11,10 @@ from http import HTTPStatus
 from threading import Event, Thread
 from typing import Final
 
-from ganger.domain.observing.observer import Observation, deletion_observation
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, STATUS_NAME
-from ganger.domain.workloads.trimming.observed_manifests import best_effort_object_key
+from ganger.interpreting.observing.observer import Observation, deletion_observation
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, STATUS_NAME
+from ganger.interpreting.workloads.trimming.observed_manifests import best_effort_object_key
 from ganger.record.reflector import WATCH_TIMEOUTS_S
 from ganger.record.reflectors import JOIN_TIMEOUT_S
 from ganger.sources.api_server.client import ApiClient

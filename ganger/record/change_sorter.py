@@ -22,14 +22,14 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.observing.gangs.memberships import gang_refs_of
-from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.needed_kinds import BUILT_IN, SCHEDULING_KINDS_BY_NAME
-from ganger.domain.workloads.trimming.observed_manifests import decode_as
-from ganger.domain.workloads.trimming.trimmed_objects import TrimmedObject, TrimmedPod
+from ganger.interpreting.observing.gangs.memberships import gang_refs_of
+from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
+from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.needed_kinds import BUILT_IN, SCHEDULING_KINDS_BY_NAME
+from ganger.interpreting.workloads.trimming.observed_manifests import decode_as
+from ganger.interpreting.workloads.trimming.trimmed_objects import TrimmedObject, TrimmedPod
 from ganger.record.advising import affects_scheduling
 from ganger.record.arrivals import (
     Arrival,

@@ -28,17 +28,17 @@ from ganger.domain.log.events import (
     Payload,
 )
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.needed_kinds import (
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.needed_kinds import (
     DECLARED,
     is_read_only_kind,
     listed_kind_name,
     optional_resources,
 )
-from ganger.domain.workloads.read_scope import SOME_NAMESPACES, scope_of
-from ganger.domain.workloads.user_job_kinds import job_kind_events, logged_job_kinds
+from ganger.interpreting.workloads.read_scope import SOME_NAMESPACES, scope_of
+from ganger.interpreting.workloads.user_job_kinds import job_kind_events, logged_job_kinds
 from ganger.record.advising import RecorderAdvice, affects_scheduling
 from ganger.record.arrivals import (
     Arrival,

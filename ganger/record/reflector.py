@@ -19,7 +19,7 @@ from typing import Final
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GapCause
-from ganger.domain.observing.observer import Observation
+from ganger.interpreting.observing.observer import Observation
 from ganger.record.arrivals import (
     Arrival,
     Changed,

@@ -6,8 +6,8 @@ from contextlib import closing
 from threading import Event, Thread
 from typing import Final, NamedTuple
 
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.needed_kinds import needed_api_groups, needed_kinds
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.needed_kinds import needed_api_groups, needed_kinds
 from ganger.record.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
 from ganger.record.reflector import Reflector
 from ganger.sources.api_server.client import ApiClient

@@ -11,7 +11,7 @@ from threading import Event as Flag
 
 from ganger.domain.errors import GangerError
 from ganger.domain.log.events import Keep
-from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.record.progress import RecorderProgress
 from ganger.record.recorder import OUTAGES, RETRY_S, Recorder
 from ganger.sources.api_server.client import ApiClient

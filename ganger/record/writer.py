@@ -20,12 +20,12 @@ from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
 from ganger.domain.log.events import Keep as Keep
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.log.upcasters import stated_scope
-from ganger.domain.observing.journal import Journal, JournaledDict
-from ganger.domain.observing.observed_writers import find_writers
-from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_observation
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_scope import scope_of
+from ganger.interpreting.observing.journal import Journal, JournaledDict
+from ganger.interpreting.observing.observed_writers import find_writers
+from ganger.interpreting.observing.observer import ObjectName, Observation, Observer, deletion_observation
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_scope import scope_of
 from ganger.record.arrivals import Scope
 from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.recorder_pages import RecorderResumeState

@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 from itertools import dropwhile
 
-from ganger.domain.describing.advice import recompute_advice
 from ganger.domain.log.events import Advised
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.advice import recompute_advice
 
 
 class AdviceReplayer:

@@ -12,8 +12,7 @@ from typing import Final, Literal, TypeAlias
 
 import msgspec
 
-from ganger.domain.describing.effects import EffectReader, StepEffect, describe_effects, lineage_of
-from ganger.domain.findings.phrase import Ref, always_visible
+from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.envelope import decode_line
@@ -24,6 +23,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.batch_words import BatchWords, EventAt
 from ganger.history.excerpt import Excerpt
+from ganger.interpreting.describing.effects import EffectReader, StepEffect, describe_effects, lineage_of
 from ganger.replay.replay import NextEvent, Replay
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog

@@ -17,8 +17,8 @@ from ganger.domain.kube.times import EARLIEST, LATEST
 from ganger.domain.log.events import Event
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
 from ganger.history.times.moments import log_start_time
+from ganger.interpreting.workloads.read_scope import SNAPSHOT_SOURCES
 from ganger.report.finished_jobs import RoundTimeSums, wait_of_finished_job
 from ganger.report.rows import CapacityStep, JobRow
 from ganger.report.tracker import JobTracker

@@ -15,11 +15,11 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import CARD, Gpus, to_card_count
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import guessed_gpu_shares_note
 from ganger.history.gaps import damage_notes
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
+from ganger.interpreting.gpus.cards import CARD, Gpus, to_card_count
 from ganger.report.finished_jobs import JobSums, Series
 from ganger.report.projection import estimate_projection_cost, sum_jobs_at_times
 from ganger.report.rows import GpuPeriod, Projection, capacity_periods, capacity_steps_with_periods

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeAlias
 
-from ganger.domain.gpus.cards import GpuNeed, Gpus
+from ganger.interpreting.gpus.cards import GpuNeed, Gpus
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth, capacity_steps_with_periods
 
 

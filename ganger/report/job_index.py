@@ -16,13 +16,13 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.jobs.ownership import OwnerChains
-from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
-from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.lives.pod_life import LifeStage
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.jobs.ownership import OwnerChains
+from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.lives.pod_life import LifeStage
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_parts import TrackedPart
 from ganger.report.job_stops import deleted_pods_to_keep
 from ganger.report.pod_gpus import TrackedPod

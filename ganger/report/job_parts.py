@@ -7,21 +7,21 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.creation.defaults import with_pod_defaults
-from ganger.domain.gpus.cards import GpuNeed, Gpus
-from ganger.domain.gpus.counts import GpuCounts, PodGpus, total_gpus
-from ganger.domain.gpus.fractions import parse_gpu_fraction
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
-from ganger.domain.workloads.creation.template_defaults import with_admission_defaults
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.jobs.reader import JobReader
-from ganger.domain.workloads.lives.demand import PARSE_ERRORS, PartLife
-from ganger.domain.workloads.lives.pod_life import SeenTime
-from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
-from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPodSpec
+from ganger.interpreting.creation.defaults import with_pod_defaults
+from ganger.interpreting.gpus.cards import GpuNeed, Gpus
+from ganger.interpreting.gpus.counts import GpuCounts, PodGpus, total_gpus
+from ganger.interpreting.gpus.fractions import parse_gpu_fraction
+from ganger.interpreting.workloads.creation.template_defaults import with_admission_defaults
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.jobs.reader import JobReader
+from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS, PartLife
+from ganger.interpreting.workloads.lives.pod_life import SeenTime
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE
+from ganger.interpreting.workloads.trimming.trimmed_objects import TrimmedPodSpec
 
 
 class TemplateGpus(NamedTuple):

@@ -6,14 +6,14 @@ from itertools import accumulate
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.stop_words import count_by_cause
-from ganger.domain.findings.stops import SLOW_END_US, JobStops, Stop, StopDetail
-from ganger.domain.job_life import JobState
 from ganger.domain.kube.times import LATEST
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.domain.workloads.lives.runs import Activity, SteadyPeriod
-from ganger.domain.workloads.stops.deletions import was_deleted_early
-from ganger.domain.workloads.stops.merging import merge_signs
+from ganger.interpreting.describing.stop_words import count_by_cause
+from ganger.interpreting.findings.stops import SLOW_END_US, JobStops, Stop, StopDetail
+from ganger.interpreting.job_life import JobState
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.interpreting.workloads.lives.runs import Activity, SteadyPeriod
+from ganger.interpreting.workloads.stops.deletions import was_deleted_early
+from ganger.interpreting.workloads.stops.merging import merge_signs
 from ganger.report.pod_gpus import TrackedPod
 from ganger.report.rows import DatedStop, JobRow
 from ganger.report.tracked_job import TrackedJob

@@ -9,11 +9,11 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.counts import NO_GPUS, PodGpus
-from ganger.domain.gpus.fractions import GpuFraction
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
+from ganger.interpreting.gpus.cards import Gpus
+from ganger.interpreting.gpus.counts import NO_GPUS, PodGpus
+from ganger.interpreting.gpus.fractions import GpuFraction
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.report.rows import GpuPeriod
 
 PLACED: Final = slice(LifeStage.ON_NODE, LifeStage.OVER)

@@ -21,10 +21,10 @@ from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.history.gaps import gap_notes, gaps_between, has_lost_pods
 from ganger.history.timeline import window_from_log_start_to_now
 from ganger.history.times.present import default_period_end, is_imported_record, recorder_stop_time
+from ganger.interpreting.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.report.cache_fold import (
     BLOCK_JOBS,
     CacheFold,

@@ -15,10 +15,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.stops import StopCause
-from ganger.domain.gpus.cards import CARD, ceil_to_cards, to_card_count
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, guessed_gpu_shares_note
+from ganger.interpreting.findings.stops import StopCause
+from ganger.interpreting.gpus.cards import CARD, ceil_to_cards, to_card_count
 from ganger.report.idle_gpus import idle_gpu_time_while_jobs_wait
 from ganger.report.rows import GpuPeriod, JobRow, NodeHealth, Projection, capacity_steps_with_periods
 from ganger.report.totals import (

@@ -12,12 +12,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import StopCause
-from ganger.domain.gpus.cards import GpuNeed, Gpus
-from ganger.domain.job_life import JobLifecycle, JobState, WaitDurations
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import Taint
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.interpreting.findings.stops import StopCause
+from ganger.interpreting.gpus.cards import GpuNeed, Gpus
+from ganger.interpreting.job_life import JobLifecycle, JobState, WaitDurations
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 
 
 class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):

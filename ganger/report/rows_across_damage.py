@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.job_life import JobState
+from ganger.interpreting.job_life import JobState
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
 
 

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import astuple
 
-from ganger.domain.describing.stop_words import cause_name, describe_causes
-from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count, count_noun
+from ganger.interpreting.describing.stop_words import cause_name, describe_causes
+from ganger.interpreting.findings.stops import StopCause
 from ganger.report.totals import GpuHours, Report, ReportGroup
 
 

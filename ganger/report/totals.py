@@ -8,8 +8,8 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import astuple
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.stops import StopCause
-from ganger.domain.gpus.cards import CARD, Gpus
+from ganger.interpreting.findings.stops import StopCause
+from ganger.interpreting.gpus.cards import CARD, Gpus
 
 GroupBy: TypeAlias = str
 """One of GROUPINGS, or `label=KEY`."""
@@ -49,7 +49,7 @@ def grouping_label_key(by: GroupBy) -> str | None:
 
 def grouping_error_message(by: object) -> str | None:
     """Return an error message if the report's group-by option is invalid; else None."""
-    from ganger.domain.admission.names import qualified_name_errors  # `why` needs none of it
+    from ganger.interpreting.admission.names import qualified_name_errors  # `why` needs none of it
 
     if not isinstance(by, str) or (key := grouping_label_key(by)) is None:
         return None if by in GROUPINGS else f"must be one of {ALL_GROUPINGS}"

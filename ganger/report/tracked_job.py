@@ -14,20 +14,20 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.findings.stops import Stop, StopSign
-from ganger.domain.gpus.cards import GpuNeed, Gpus
-from ganger.domain.job_life import JobLifecycle, JobState, job_state_of
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.lives.demand import (
+from ganger.interpreting.findings.stops import Stop, StopSign
+from ganger.interpreting.gpus.cards import GpuNeed, Gpus
+from ganger.interpreting.job_life import JobLifecycle, JobState, job_state_of
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.lives.demand import (
     DatedDemand,
     demand_of,
     reported_end,
     reported_start,
     with_demand,
 )
-from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
-from ganger.domain.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
+from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
+from ganger.interpreting.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_gpus import ALL_STAGES, PLACED, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast

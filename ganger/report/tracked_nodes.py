@@ -6,12 +6,12 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import GpuNeed
-from ganger.domain.gpus.counts import GpuCounts
 from ganger.domain.kube.node_facts import is_node_ready
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.interpreting.gpus.cards import GpuNeed
+from ganger.interpreting.gpus.counts import GpuCounts
 from ganger.report.rows import CapacityStep, NodeHealth
 
 

@@ -8,20 +8,20 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.job_life import JobState, min_pods_of_tree
 from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.lasting_kinds import is_service
-from ganger.domain.workloads.jobs.owners import OwnerMetadata, OwnerRef
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.lives.demand import PARSE_ERRORS, QUEUED_KINDS
-from ganger.domain.workloads.trimming.verdicts import ADMITTED
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.job_life import JobState, min_pods_of_tree
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_service
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata, OwnerRef
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS, QUEUED_KINDS
+from ganger.interpreting.workloads.trimming.verdicts import ADMITTED
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex
 from ganger.report.job_parts import TemplateGpus, TrackedPart
 from ganger.report.tracked_job import TrackedJob

@@ -7,16 +7,16 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.gpus.fractions import GpuFraction, parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.lasting_kinds import SERVICE_KINDS, is_service
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife, SeenTime
+from ganger.interpreting.gpus.fractions import GpuFraction, parse_gpu_fraction, scheduler_allows_fractions
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.lasting_kinds import SERVICE_KINDS, is_service
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife, SeenTime
 from ganger.report.job_index import JobIndex
 from ganger.report.pod_gpus import TrackedPod
 from ganger.report.tracked_job import TrackedJob

@@ -5,19 +5,19 @@ from collections.abc import Iterable
 from operator import itemgetter
 from typing import Final
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import StopSign
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.stops.signs import SubjectSign, may_have_signs, signs_in, signs_in_object
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH
 from ganger.history.stops import OwnPodNames, has_one_pod, lives_of_unseen_pods
+from ganger.interpreting.findings.stops import StopSign
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.stops.signs import SubjectSign, may_have_signs, signs_in, signs_in_object
 from ganger.report.job_index import JobIndex
 from ganger.report.tracked_job import TrackedJob
 from ganger.worker.cluster import Cluster

@@ -11,7 +11,6 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
@@ -19,14 +18,15 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or, read_metadata
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.lives.follower import PodFollower, set_owner
-from ganger.domain.workloads.lives.node_trouble import NodeTrouble, note_deleted_node
-from ganger.domain.workloads.read_kinds.kueue import LOCAL_QUEUE
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.stops.signs import SubjectSign
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.gaps import has_lost_pods
+from ganger.interpreting.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.lives.follower import PodFollower, set_owner
+from ganger.interpreting.workloads.lives.node_trouble import NodeTrouble, note_deleted_node
+from ganger.interpreting.workloads.read_kinds.kueue import LOCAL_QUEUE
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.interpreting.workloads.stops.signs import SubjectSign
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_index import JobIndex, OpenJobs
 from ganger.report.job_stops import with_stops
 from ganger.report.rows import CapacityStep, JobRow, MissingPast

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Outlook
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shortage import Unit
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Outlook
+from ganger.interpreting.findings.shortage import Unit
+from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter
 from ganger.reproduce.obstacles import Obstacles, obstacles_of, rank_nodes
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally

@@ -5,12 +5,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.history.lookup.jobs import all_jobs, top_level_job_of
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.worker.cluster import Cluster
 
 

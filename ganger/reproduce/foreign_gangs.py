@@ -11,14 +11,14 @@ from ganger.domain.log.observed_events import VerdictObserved
 from ganger.domain.state.objects import COMPOSITE, Group
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.gang_systems.coscheduling import Coscheduling
-from ganger.domain.workloads.gang_systems.groups import OBJECT_NAME
-from ganger.domain.workloads.gang_systems.kai import Kai
-from ganger.domain.workloads.gang_systems.kueue import Kueue
-from ganger.domain.workloads.gang_systems.volcano import Volcano
-from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.trimming.verdicts import SCHEDULED
+from ganger.interpreting.workloads.gang_systems.coscheduling import Coscheduling
+from ganger.interpreting.workloads.gang_systems.groups import OBJECT_NAME
+from ganger.interpreting.workloads.gang_systems.kai import Kai
+from ganger.interpreting.workloads.gang_systems.kueue import Kueue
+from ganger.interpreting.workloads.gang_systems.volcano import Volcano
+from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.trimming.verdicts import SCHEDULED
 from ganger.reproduce.kube_events import Verdicts, condition_of
 
 _READ_KINDS: Final = {

@@ -8,9 +8,9 @@ from ganger.domain.log.observed_events import VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_SCHEDULED
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, ROUTINE
-from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
-from ganger.domain.workloads.trimming.verdicts import ADMITTED, EVENT, SCHEDULED
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, ROUTINE
+from ganger.interpreting.workloads.reporters.kai import EVICTION_ANNOTATIONS
+from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, EVENT, SCHEDULED
 from ganger.worker.cluster import Cluster
 
 Verdicts: TypeAlias = Mapping[str, VerdictObserved]

@@ -3,14 +3,14 @@
 from typing import NamedTuple
 
 from ganger.audit.rejections import Paging, RejectionFilter, select_rejections
-from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
 from ganger.history.selection import can_be_scheduled
 from ganger.history.times.moments import Moment, resolve_moment
 from ganger.history.times.present import present_time
+from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.reproduce.answers import Answer, answer_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.worker.cluster import Cluster

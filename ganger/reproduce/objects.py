@@ -1,8 +1,8 @@
 """Turns a State back into the objects of a dump.
 
-This is the reverse of `domain/observing/`. A log has the status of a Pod, the verdicts of schedulers and the
-gangs of other systems in forms of its own, which no reader of files accepts. What only the history of a log
-shows is lost, so a caller that needs the same answer must ask the result again.
+This is the reverse of `ganger/interpreting/observing/`. A log has the status of a Pod, the verdicts of
+schedulers and the gangs of other systems in forms of its own, which no reader of files accepts. What only the
+history of a log shows is lost, so a caller that needs the same answer must ask the result again.
 """
 
 from collections.abc import Iterator
@@ -14,23 +14,23 @@ from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of
 from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, KINDS, NODE, PRIORITY_CLASS, WORKLOAD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
-from ganger.domain.observing.observer import Observation
 from ganger.domain.state.gating import BELOW_MINIMUM, is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import SUMMARY
-from ganger.domain.workloads.controllers.scale_up import has_single_zone_node_groups
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.read_kinds.published_policy import (
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.controllers.scale_up import has_single_zone_node_groups
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.read_kinds.published_policy import (
     LEASE,
     LEASE_NAMESPACE,
     POLICY,
     policy_annotation,
 )
-from ganger.domain.workloads.read_scope import scope_of
+from ganger.interpreting.workloads.read_scope import scope_of
 from ganger.reproduce.foreign_gangs import restore_foreign_gang
 from ganger.reproduce.kube_events import (
     Verdicts,

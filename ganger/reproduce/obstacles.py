@@ -12,16 +12,16 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import refs_in
-from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.findings.shortage import Horizon, NodeShortage, NodesWithTrait, ShortageRow, Unit
-from ganger.domain.findings.shortage_words import MAX_TRAITS
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import SelectorTerm
+from ganger.domain.kube.phrase import refs_in
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Toleration
+from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.findings.quota_shortage import QuotaShortage
+from ganger.interpreting.findings.shortage import Horizon, NodeShortage, NodesWithTrait, ShortageRow, Unit
+from ganger.interpreting.findings.shortage_words import MAX_TRAITS
 from ganger.why.answer.conclusions import Conclusions
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods

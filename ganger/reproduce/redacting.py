@@ -11,12 +11,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.events import Payload
 from ganger.domain.log.observed_events import VerdictObserved
-from ganger.domain.observing.read_redactor import ReadRedactor
 from ganger.domain.state.state import State
-from ganger.domain.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
+from ganger.interpreting.observing.read_redactor import ReadRedactor
+from ganger.interpreting.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
 from ganger.replay.exporting.redact import STREAM, CannotRedact, build_redactor
 from ganger.reproduce.answers import answer_of_dump, culprits_of, open_dump
 from ganger.reproduce.objects import dump_of

@@ -19,8 +19,8 @@ import msgspec
 
 from ganger.disagreements.halving import drop_unneeded
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
 from ganger.reproduce.answers import Answer, answer_of, answer_of_dump, culprits_of

@@ -7,23 +7,23 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 import msgspec
 
-from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
-from ganger.domain.admission.resources import is_native_resource
 from ganger.domain.errors import Refused
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, PRIORITY_CLASS, WORKLOAD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import PREEMPT_LOWER, PriorityClassFacts
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.pods_of_jobs import (
+from ganger.interpreting.admission.priority import NO_CLASS, SYSTEM_CLASSES
+from ganger.interpreting.admission.resources import is_native_resource
+from ganger.interpreting.workloads.jobs.pods_of_jobs import (
     expand_job,
     is_of_known_job_kind,
     owners_of_given_pods,
     qualified_kind,
 )
-from ganger.domain.workloads.skipped_kinds import is_skipped_kind
+from ganger.interpreting.workloads.skipped_kinds import is_skipped_kind
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.batch import Batch

@@ -20,18 +20,18 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
-from ganger.domain.workloads.controllers.node_pools import read_node_pools
-from ganger.domain.workloads.controllers.scale_up import (
+from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
+from ganger.interpreting.workloads.controllers.node_pools import read_node_pools
+from ganger.interpreting.workloads.controllers.scale_up import (
     SCALE_UP_TIMEOUT_US,
     lasting_limit,
     need_hidden_from_autoscaler,
     scale_up_answers,
 )
-from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status
-from ganger.domain.workloads.read_kinds.events import events_about
-from ganger.domain.workloads.reporters import karpenter
-from ganger.domain.workloads.trimming.verdicts import GATED
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import autoscaler_status
+from ganger.interpreting.workloads.read_kinds.events import events_about
+from ganger.interpreting.workloads.reporters import karpenter
+from ganger.interpreting.workloads.trimming.verdicts import GATED
 from ganger.schedule.api_requests import pod_api_path
 from ganger.schedule.disruptions import has_disruption_target, is_own_preemption
 from ganger.schedule.status_patches import changed_conditions, find_condition

@@ -15,7 +15,7 @@ from typing import Final
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
+from ganger.interpreting.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
 from ganger.record.handover import LEASE_POLL_S, SchedulerRole
 from ganger.record.obstacles import Obstacle
 from ganger.schedule.api_requests import RequestSender, ServerAnswer, WriteRequest

@@ -13,7 +13,6 @@ from collections.abc import Iterable
 from itertools import filterfalse, islice
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.avoided_nodes import avoided_nodes
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import (
@@ -24,6 +23,7 @@ from ganger.domain.scheduling.gpu.reservations import (
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.queue import Entity, Queue
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.avoided_nodes import avoided_nodes
 
 REVIEW_INTERVAL_US: Final = SECOND // 2
 MAX_PER_TURN: Final = 200

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
+from ganger.interpreting.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
 from ganger.record.obstacles import Obstacle, ObstacleReason
 from ganger.record.reflectors import discover_collections
 from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_api_path

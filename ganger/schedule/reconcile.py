@@ -13,14 +13,14 @@ import msgspec
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.log import events as ev
-from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.state.state import State
-from ganger.domain.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.reporters.kubelet import is_pod_rejected
-from ganger.domain.workloads.trimming.observed_manifests import decode_as
-from ganger.domain.workloads.trimming.verdicts import ADMITTED
+from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
+from ganger.interpreting.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.interpreting.workloads.reporters.kubelet import is_pod_rejected
+from ganger.interpreting.workloads.trimming.observed_manifests import decode_as
+from ganger.interpreting.workloads.trimming.verdicts import ADMITTED
 from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart
 
 

@@ -24,7 +24,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.record.arrivals import Arrival
 from ganger.record.clock_check import ClockCheck
 from ganger.record.handover import LEASE_POLL_S, SchedulerRole

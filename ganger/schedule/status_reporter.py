@@ -12,16 +12,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeAlias
 
-from ganger.domain.describing.kube_events import (
-    FAILED,
-    NOTE_BYTES,
-    PREEMPTED,
-    RELEASED,
-    SCHEDULED,
-    EventType,
-    truncate_note,
-)
-from ganger.domain.describing.setbacks import describe_rejection_or_pause
 from ganger.domain.kube.messages import (
     AVOIDED_NODES_MESSAGE,
     HELD_ROOM_MESSAGE,
@@ -37,9 +27,19 @@ from ganger.domain.state.gpu.services import bound_and_pending_replicas
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.node_pools import read_node_pools
-from ganger.domain.workloads.controllers.scale_up import need_hidden_from_autoscaler
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.interpreting.describing.kube_events import (
+    FAILED,
+    NOTE_BYTES,
+    PREEMPTED,
+    RELEASED,
+    SCHEDULED,
+    EventType,
+    truncate_note,
+)
+from ganger.interpreting.describing.setbacks import describe_rejection_or_pause
+from ganger.interpreting.workloads.controllers.node_pools import read_node_pools
+from ganger.interpreting.workloads.controllers.scale_up import need_hidden_from_autoscaler
+from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.desired_status import (
     desired_group_status,

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from itertools import count
 from typing import Generic, TypeVar
 
-from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.counts import GpuCounts
-from ganger.domain.job_life import JobLifecycle, job_state_of
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
+from ganger.interpreting.gpus.cards import Gpus
+from ganger.interpreting.gpus.counts import GpuCounts
+from ganger.interpreting.job_life import JobLifecycle, job_state_of
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cycle_worker import Worker
 

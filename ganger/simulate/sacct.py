@@ -17,9 +17,9 @@ from functools import lru_cache
 from math import ceil
 from typing import Final
 
-from ganger.domain.gpus.cards import CARD, Gpus, Share, card_share_of_mig_profile, ceil_to_cards
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import by_count, count_noun, first_few
+from ganger.interpreting.gpus.cards import CARD, Gpus, Share, card_share_of_mig_profile, ceil_to_cards
 from ganger.simulate.trace_jobs import (
     GPU,
     MAX_DEADLINE_S,

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from ganger.domain.errors import GangerError
-from ganger.domain.job_life import JobLifecycle
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.state.state import State
+from ganger.interpreting.job_life import JobLifecycle
 from ganger.report.totals import percentile
 from ganger.simulate.job_controller import JobController, SimulatedJob, ascending_uids
 from ganger.simulate.trace_jobs import TraceJob, priority_class_manifest

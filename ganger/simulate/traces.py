@@ -12,11 +12,11 @@ from math import ceil
 from pathlib import Path
 from typing import Any, Final
 
-from ganger.domain.admission.names import dns_label_errors
-from ganger.domain.admission.priority import HIGHEST_USER_DEFINABLE
 from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun
+from ganger.interpreting.admission.names import dns_label_errors
+from ganger.interpreting.admission.priority import HIGHEST_USER_DEFINABLE
 from ganger.simulate import sacct
 from ganger.simulate.trace_jobs import (
     GPU,

@@ -6,9 +6,9 @@ ganger does not search for the status, since any user can create a ConfigMap of 
 import os
 from typing import Final
 
-from ganger.domain.admission.names import dns_label_errors
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.read_kinds.autoscaler_status import DEFAULT_STATUS_NAMESPACE
+from ganger.interpreting.admission.names import dns_label_errors
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import DEFAULT_STATUS_NAMESPACE
 
 NAMESPACE_VARIABLE: Final = "GANGER_AUTOSCALER_NAMESPACE"
 

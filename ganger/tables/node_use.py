@@ -4,13 +4,13 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import Gpus, node_cards
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_facts import NodeFacts, is_node_ready
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import PODS, parse_amounts
 from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
 from ganger.domain.state.state import State
+from ganger.interpreting.gpus.cards import Gpus, node_cards
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import gpu_counter_for, total_gpus_of_pods
 from ganger.worker.cluster import Cluster

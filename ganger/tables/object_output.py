@@ -5,7 +5,7 @@ from typing import Any
 
 import yaml
 
-from ganger.domain.admission.documents import needs_yaml_quotes
+from ganger.interpreting.admission.documents import needs_yaml_quotes
 from ganger.tables.unsafe_characters import UNSAFE, escape_unsafe_characters
 
 

@@ -9,8 +9,8 @@ import msgspec
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind
 
 if TYPE_CHECKING:  # a command that asks a server has no State
-    from ganger.domain.describing.figures import Quorum
     from ganger.domain.state.state import State
+    from ganger.interpreting.describing.figures import Quorum
 
 
 class GroupRowValues(msgspec.Struct, frozen=True):
@@ -75,9 +75,9 @@ def _extended_resource_names(state: "State") -> list[str]:
 def _group_row_values_by_key(
     state: "State", kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
-    from ganger.domain.describing.figures import VerdictKind
-    from ganger.domain.describing.queue_listing import BINDING, shown_lane_of
     from ganger.domain.state.queue import Lane
+    from ganger.interpreting.describing.figures import VerdictKind
+    from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
     from ganger.why.explaining.question import (
         Question,
         build_quorum,

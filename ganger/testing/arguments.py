@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator, Sequence, ValuesView
 from typing import Any, TypeAlias, cast
 
-from ganger.domain.admission.given_objects import ManifestOrModel
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import kind_named
+from ganger.interpreting.admission.given_objects import ManifestOrModel
 from ganger.questions.settings import DEFAULT_NAMESPACE
 
 Manifests: TypeAlias = "ManifestOrModel | Iterable[Manifests]"

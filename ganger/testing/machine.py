@@ -23,8 +23,6 @@ from hypothesis import strategies as st
 from hypothesis.errors import HypothesisException
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.errors import CorruptLog, PositionConflict
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -35,6 +33,8 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
+from ganger.interpreting.admission.configuration.write import dump_configuration
+from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.replay.replay import StoredLog
 from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict

@@ -6,11 +6,6 @@ from functools import wraps
 from inspect import getfullargspec
 from typing import Any, ParamSpec, TypeVar
 
-from ganger.domain.admission.api_types.core import PodSpec
-from ganger.domain.admission.api_types.kube_scheduler import KubeSchedulerConfiguration
-from ganger.domain.admission.api_types.policy import PodDisruptionBudgetSpec
-from ganger.domain.admission.api_types.scheduling import CompositePodGroupSpec, PodGroupSpec
-from ganger.domain.admission.api_types.structs import Struct, fields_of
 from ganger.domain.state.stored_manifests import (
     FOLLOWERS,
     NEEDS_NO_POD,
@@ -18,6 +13,11 @@ from ganger.domain.state.stored_manifests import (
     REFUSED_BECAUSE,
     TASK_MINIMUMS,
 )
+from ganger.interpreting.admission.api_types.core import PodSpec
+from ganger.interpreting.admission.api_types.kube_scheduler import KubeSchedulerConfiguration
+from ganger.interpreting.admission.api_types.policy import PodDisruptionBudgetSpec
+from ganger.interpreting.admission.api_types.scheduling import CompositePodGroupSpec, PodGroupSpec
+from ganger.interpreting.admission.api_types.structs import Struct, fields_of
 
 Manifest = dict[str, Any]
 

@@ -13,8 +13,8 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.phrase import Audience, phrase
 from ganger.domain.kube.node_facts import node_facts
+from ganger.domain.kube.phrase import Audience, phrase
 from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.log import events as ev

@@ -2,7 +2,6 @@
 
 from hypothesis import strategies as st
 
-from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.kube.policy import ORDERS, GpuPolicy
 from ganger.domain.kube.profile import (
     CPU_AND_MEMORY,
@@ -15,6 +14,7 @@ from ganger.domain.kube.profile import (
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES
+from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.testing.manifests import Manifest
 
 _WEIGHT = st.integers(0, 100)

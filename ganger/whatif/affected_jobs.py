@@ -9,10 +9,10 @@ from typing import Literal
 
 import msgspec
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.whatif.drain import DrainedPod
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome, WhatIfPart

@@ -3,7 +3,7 @@
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import LogMoment
+from ganger.interpreting.describing.figures import LogMoment
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,

@@ -5,26 +5,30 @@ from itertools import count
 from typing import Any, Final
 from uuid import NAMESPACE_URL, uuid5
 
-from ganger.domain.admission import faults
-from ganger.domain.admission.admit import Change
-from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
-from ganger.domain.findings.edits import PutObject
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_scope import has_listed_all, is_redacted, lacks_other_namespaces
-from ganger.domain.workloads.trimming.declaration import ReadKind
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
-from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_events, job_kinds_among
-from ganger.domain.workloads.validation.batch_rules import cron_time_zone_faults
-from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid, unknown_field_warnings
-from ganger.domain.workloads.validation.operators.registry import check_update_of_running_job
-from ganger.domain.workloads.validation.updates import validate_update
+from ganger.interpreting.admission import faults
+from ganger.interpreting.admission.admit import Change
+from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
+from ganger.interpreting.findings.edits import PutObject
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_scope import has_listed_all, is_redacted, lacks_other_namespaces
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.workloads.user_job_kinds import (
+    is_job_kind_manifest,
+    job_kind_events,
+    job_kinds_among,
+)
+from ganger.interpreting.workloads.validation.batch_rules import cron_time_zone_faults
+from ganger.interpreting.workloads.validation.manifest_faults import raise_if_invalid, unknown_field_warnings
+from ganger.interpreting.workloads.validation.operators.registry import check_update_of_running_job
+from ganger.interpreting.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
 from ganger.whatif.deleted_jobs import append_with_garbage
 from ganger.whatif.manifest_checks import validate_submitted_manifest

@@ -4,15 +4,15 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import LATEST
-from ganger.domain.workloads.jobs.readers.batch import CronJobReader
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_kinds.policies import SERVICE_ACCOUNT
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.recent_versions import WEEK_US, is_dump
 from ganger.history.times.moments import Moment
+from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.policies import SERVICE_ACCOUNT
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork
@@ -122,7 +122,7 @@ def _blocked_runs_of_past_jobs(
 
 
 def _render_run(run: "BlockedRun") -> BlockedNextRun:
-    from ganger.domain.findings.headline import main_detail_of
+    from ganger.interpreting.findings.headline import main_detail_of
 
     phrases = filter(None, (run.cause.summary, main_detail_of(run.cause)))
     because = "; ".join(map(Audience(run.job.namespace).render, phrases))

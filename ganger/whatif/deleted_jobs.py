@@ -4,15 +4,15 @@ from collections.abc import Iterable, Sequence
 from itertools import chain
 
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, POD_GROUP, Kind, find_kind, not_found_error
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import ObjectGone, Payload
-from ganger.domain.workloads.registry import READ_KINDS
 from ganger.history.lookup.absent_gangs import find_declaration
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
+from ganger.interpreting.workloads.registry import READ_KINDS
 from ganger.why.case.case import Case
 from ganger.why.trial.job_removal import JobObjects, collect_garbage, objects_of_job, removal_events
 from ganger.worker.batch import RequestOutcome

@@ -22,8 +22,12 @@ from ganger.domain.log.events import PodAdded
 from ganger.domain.state.budgets import DisruptionBudget, budget_status_from_expected_pods
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import controller_reference, is_daemon_or_mirror_pod, owning_job_of
-from ganger.domain.workloads.jobs.reader import is_active
+from ganger.interpreting.workloads.jobs.owners import (
+    controller_reference,
+    is_daemon_or_mirror_pod,
+    owning_job_of,
+)
+from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum

@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
+from ganger.interpreting.workloads.jobs.reader import PodRole
+from ganger.interpreting.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_GROUP
 from ganger.whatif.deleted_jobs import append_with_garbage
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart

@@ -6,14 +6,14 @@ from typing import NamedTuple
 
 from msgspec.structs import asdict, replace
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.quota.answers import Admission, QueueStop, QuotaEviction
-from ganger.domain.quota.cycles import run_until_settled
-from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
-from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
-from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.quota.answers import Admission, QueueStop, QuotaEviction
+from ganger.interpreting.quota.cycles import run_until_settled
+from ganger.interpreting.quota.objects import KueueWorkload, QuotaObjects
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.queues.kueue.job_workloads import workload_of
+from ganger.interpreting.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
+from ganger.interpreting.workloads.queues.kueue.topology import TopologyRoom
 from ganger.whatif.forking.forks import Fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.dead_workloads import with_overdue_evictions

@@ -10,18 +10,18 @@ from collections.abc import Mapping
 from typing import Any, Final
 from zoneinfo import available_timezones
 
-from ganger.domain.admission import faults
-from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import FieldError
-from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS, qualified_kind
-from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
-from ganger.domain.workloads.validation.manifest_faults import (
+from ganger.interpreting.admission import faults
+from ganger.interpreting.admission.claims.checks import Faults
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MAX_PODS, qualified_kind
+from ganger.interpreting.workloads.jobs.registry import READER_OF, ReadersByKind
+from ganger.interpreting.workloads.validation.manifest_faults import (
     is_built_in_kind,
     manifest_faults,
     raise_if_invalid,
 )
-from ganger.domain.workloads.validation.operators.registry import raise_if_operator_refuses
-from ganger.domain.workloads.validation.placeholders import (
+from ganger.interpreting.workloads.validation.operators.registry import raise_if_operator_refuses
+from ganger.interpreting.workloads.validation.placeholders import (
     POD_COUNT_FIELDS,
     placeholder_faults,
     walk_leaf_values,

@@ -8,24 +8,24 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import Manifest, PutObject
-from ganger.domain.findings.finding import Finding, Stage
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import PersistentVolumeClaimAdded, PersistentVolumeClaimDeleted, PodAdded
-from ganger.domain.workloads.controllers import kueue
-from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
-from ganger.domain.workloads.creation.claim_limits import refused_claims
-from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import JobPart, PodRole
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
-from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues
-from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import Manifest, PutObject
+from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.interpreting.workloads.controllers import kueue
+from ganger.interpreting.workloads.creation.added_tolerations import describe_added_tolerations
+from ganger.interpreting.workloads.creation.claim_limits import refused_claims
+from ganger.interpreting.workloads.creation.template_defaults import template_as_created
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.reader import JobPart, PodRole
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
+from ganger.interpreting.workloads.queues.kueue.reading import has_cluster_queues
+from ganger.interpreting.workloads.validation.manifest_faults import raise_if_invalid
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission

@@ -6,12 +6,12 @@ from itertools import count, islice
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.edits import ChangeObject
 from ganger.domain.kube.kinds import NODE, not_found_error
 from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.log.envelope import USER
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
-from ganger.domain.workloads.jobs.owners import is_daemon_or_mirror_pod
+from ganger.interpreting.findings.edits import ChangeObject
+from ganger.interpreting.workloads.jobs.owners import is_daemon_or_mirror_pod
 from ganger.whatif.drain import active_pods_on_nodes, replacement_pod_event
 from ganger.why.counterfactuals.more_nodes import driver_copy_edits, rewrite_as_new_node
 from ganger.why.trial.editing import apply_edit

@@ -14,21 +14,21 @@ from copy import deepcopy
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Finding, Quoted
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import effective_requests
 from ganger.domain.kube.wording import first_few
-from ganger.domain.workloads.creation.refusals import CreationRefusal, parse_creation_refusal
-from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
-from ganger.domain.workloads.jobs.pods_of_jobs import PodMaker, owner_reference
-from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
-from ganger.domain.workloads.kubectl_apply import ServerRefusal
-from ganger.domain.workloads.validation.manifest_faults import is_built_in_kind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.findings.finding import Finding, Quoted
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal, parse_creation_refusal
+from ganger.interpreting.workloads.creation.template_defaults import template_as_created
+from ganger.interpreting.workloads.jobs.job_view import JobView, view_of
+from ganger.interpreting.workloads.jobs.pods_of_jobs import PodMaker, owner_reference
+from ganger.interpreting.workloads.jobs.reader import PodRole
+from ganger.interpreting.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
+from ganger.interpreting.workloads.kubectl_apply import ServerRefusal
+from ganger.interpreting.workloads.validation.manifest_faults import is_built_in_kind
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.resource_quota import QuotaExceededCheck
 from ganger.why.checks.creation.template_check import Objection, creation_refused_finding, resubmit_remedy

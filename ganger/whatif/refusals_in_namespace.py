@@ -9,16 +9,16 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.audit.refusals.by_api_server import jobs_in_state
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
-from ganger.domain.findings.phrase import Audience, Phrase, Ref
-from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Audience, Phrase, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.workloads.creation.refusals import CreationRefusal, refusal_in_status
-from ganger.domain.workloads.read_kinds.policies import ADMISSION_POLICY
 from ganger.history.lookup.jobs import top_owner_of
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding
+from ganger.interpreting.findings.shown import render_finding
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal, refusal_in_status
+from ganger.interpreting.workloads.read_kinds.policies import ADMISSION_POLICY
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission

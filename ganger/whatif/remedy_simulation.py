@@ -7,12 +7,9 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.describing.figures import LogMoment, format_subject
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Audience, always_visible
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Audience, always_visible
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
@@ -22,6 +19,9 @@ from ganger.domain.state.totals import totals_of
 from ganger.history.timeline import ResourceInTime
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
+from ganger.interpreting.describing.figures import LogMoment, format_subject
+from ganger.interpreting.findings.edits import Configure, DeleteObject, Edit, PutObject
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.whatif.forking.forks import attempt_schedule_of, create_forks, run_forks_in_lockstep
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder

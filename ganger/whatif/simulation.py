@@ -3,10 +3,10 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.domain.describing.figures import LogMoment
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import LogMoment
 from ganger.store.chain import LogHead
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import skip_or_raise

@@ -9,21 +9,21 @@ from typing import Any, Final
 from msgspec.structs import astuple, replace
 
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, Kind
-from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.kubectl_apply import find_crd
-from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
-from ganger.domain.workloads.read_scope import (
+from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.kubectl_apply import find_crd
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.interpreting.workloads.read_scope import (
     describe_unreadable,
     is_redacted,
     may_lack_crd,
     scope_of,
     unreadable_kinds_affecting,
 )
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
-from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
-from ganger.domain.workloads.validation.served_apis import find_unserved_uses
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.workloads.validation.manifest_faults import raise_if_invalid
+from ganger.interpreting.workloads.validation.served_apis import find_unserved_uses
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
 

@@ -5,12 +5,12 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import VerdictKind
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import render_finding
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.findings.shown import render_finding
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork

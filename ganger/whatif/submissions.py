@@ -10,25 +10,25 @@ from typing import Any, Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.admission.configuration.write import CONFIGURATION
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.headline import sort_headline_first
-from ganger.domain.findings.phrase import Audience, Ref, join_phrases
-from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Audience, Ref, join_phrases
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import Payload, PodAdded
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
-from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, read_job_facts
-from ganger.domain.workloads.jobs.reader import JobReader, PodRole
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
-from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
-from ganger.domain.workloads.validation.operators.registry import operator_doubts
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.admission.configuration.write import CONFIGURATION
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.findings.headline import sort_headline_first
+from ganger.interpreting.findings.shown import render_finding
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.ownership import preserve_ownership_index
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, read_job_facts
+from ganger.interpreting.workloads.jobs.reader import JobReader, PodRole
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.workloads.validation.manifest_faults import describe_possible_mistakes
+from ganger.interpreting.workloads.validation.operators.registry import operator_doubts
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run

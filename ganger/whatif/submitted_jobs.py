@@ -6,8 +6,8 @@ from typing import Final
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Outlook, Stage
-from ganger.domain.findings.shown import ShownFinding
+from ganger.interpreting.findings.finding import Effect, Outlook, Stage
+from ganger.interpreting.findings.shown import ShownFinding
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.why.answer.explanation import HelpfulChange
 

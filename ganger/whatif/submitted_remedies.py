@@ -10,12 +10,12 @@ from typing import Final
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import SubmitAgain
-from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
-from ganger.domain.findings.shown import ShownFinding, render_finding
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.edits import SubmitAgain
+from ganger.interpreting.findings.finding import Finding, Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
+from ganger.interpreting.findings.shown import ShownFinding, render_finding
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import with_ample_extender_resources
 from ganger.why.answer.outlook import lasting_cause_first

@@ -7,10 +7,10 @@ from typing import Final
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.shown import ShownFinding
+from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
 from ganger.whatif.forking.forks import (
     Fork,
 )

@@ -5,34 +5,34 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.admit import UNKNOWN_FIELD
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.gangs import queue_names_of_job
-from ganger.domain.workloads.controllers.kueue import (
+from ganger.interpreting.admission.admit import UNKNOWN_FIELD
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.workloads.controllers.gangs import queue_names_of_job
+from ganger.interpreting.workloads.controllers.kueue import (
     describe_assumed_labels,
     has_several_workloads,
     queue_name_of,
 )
-from ganger.domain.workloads.controllers.named_queues import named_queues
-from ganger.domain.workloads.controllers.scale_up import count_pods_without_room
-from ganger.domain.workloads.controllers.unlisted_capacity import (
+from ganger.interpreting.workloads.controllers.named_queues import named_queues
+from ganger.interpreting.workloads.controllers.scale_up import count_pods_without_room
+from ganger.interpreting.workloads.controllers.unlisted_capacity import (
     extender_resources,
     unlimited_resource_edits,
 )
-from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
-from ganger.domain.workloads.gang_systems.kueue import Kueue
-from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.ownership import pods_and_groups_in
-from ganger.domain.workloads.jobs.pods_of_jobs import simulated_owner_reference
-from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.interpreting.workloads.creation.added_tolerations import describe_added_tolerations
+from ganger.interpreting.workloads.gang_systems.kueue import Kueue
+from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.ownership import pods_and_groups_in
+from ganger.interpreting.workloads.jobs.pods_of_jobs import simulated_owner_reference
+from ganger.interpreting.workloads.jobs.reader import is_active
+from ganger.interpreting.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.whatif.applied_gangs import is_third_party_pod_group, unchecked_paths_of_applied_group
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload

@@ -5,10 +5,10 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import KINDS, Kind
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name
-from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
-from ganger.domain.workloads.user_job_kinds import (
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name
+from ganger.interpreting.workloads.jobs.registry import READER_OF, ReadersByKind
+from ganger.interpreting.workloads.user_job_kinds import (
     describe_kind_mismatch,
     is_job_kind_manifest,
     job_kinds_among,

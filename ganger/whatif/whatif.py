@@ -15,17 +15,17 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import ASSUMED_VICTIMS, may_choose_other_victims
-from ganger.domain.admission.configuration.write import CONFIGURATION
-from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.findings.repeats import mark_repeats
 from ganger.domain.kube.kinds import NAMESPACE, NODE
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
 from ganger.history.times.present import present_time
+from ganger.interpreting.admission.configuration.write import CONFIGURATION
+from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.findings.repeats import mark_repeats
+from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty

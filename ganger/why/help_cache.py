@@ -7,11 +7,11 @@ from typing import Final, Generic, NamedTuple, TypeVar
 from msgspec.structs import replace
 
 from ganger.domain.errors import Refused
-from ganger.domain.findings.edits import Edit
-from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import always_visible
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.phrase import always_visible
 from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.edits import Edit
+from ganger.interpreting.findings.finding import Finding, Remedy
 from ganger.why.answer.explanation import Explanation, HelpfulChange
 from ganger.why.bounded_store import BoundedStore
 from ganger.why.case.case import Case

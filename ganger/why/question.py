@@ -6,13 +6,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeAlias
 
-from ganger.domain.describing.figures import VerdictKind
-from ganger.domain.describing.queue_listing import without_reserved_nodes_clause
-from ganger.domain.describing.stop_words import describe_last_eviction
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.phrase import Audience, Phrase, Ref, RefList, always_visible, phrase
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
+from ganger.domain.kube.phrase import Audience, Phrase, Ref, RefList, always_visible, phrase
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -21,6 +16,11 @@ from ganger.history.lookup.deleted import first_job_deletion_event, position_bef
 from ganger.history.stops import stops_of_job
 from ganger.history.times.present import present_time
 from ganger.history.wait import summarize_wait
+from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.queue_listing import without_reserved_nodes_clause
+from ganger.interpreting.describing.stop_words import describe_last_eviction
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Stage
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation

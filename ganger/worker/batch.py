@@ -6,12 +6,6 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
-from ganger.domain.admission import admit
-from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE
-from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
-from ganger.domain.admission.deletion import Removal, delete, finish_group_deletion, finish_pod_deletion
-from ganger.domain.admission.faults import forbidden_error
-from ganger.domain.admission.given_objects import ManifestOrModel, as_manifest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.kube.version_rules import ClusterVersion
@@ -22,6 +16,12 @@ from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.objects import TERMINAL_PHASES, Group, Pod, PriorityClassFacts
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_priority_class
+from ganger.interpreting.admission import admit
+from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE
+from ganger.interpreting.admission.configuration.write import CONFIGURATION, dump_configuration
+from ganger.interpreting.admission.deletion import Removal, delete, finish_group_deletion, finish_pod_deletion
+from ganger.interpreting.admission.faults import forbidden_error
+from ganger.interpreting.admission.given_objects import ManifestOrModel, as_manifest
 from ganger.worker.batch_gangs import BatchGangs
 from ganger.worker.object_views import (
     as_admission_object,
@@ -36,7 +36,7 @@ from ganger.worker.object_views import (
 from ganger.worker.workload_groups import pod_groups_to_apply, templates_by_generated_group
 
 if TYPE_CHECKING:
-    from ganger.domain.admission.configuration.read import ParsedConfiguration
+    from ganger.interpreting.admission.configuration.read import ParsedConfiguration
 
 Result = TypeVar("Result")
 
@@ -250,7 +250,7 @@ class Batch:
 
     def configure(self, document: Mapping[str, Any]) -> RequestOutcome:
         """Configure the scheduler by a whole KubeSchedulerConfiguration. Raises Invalid, BadRequest."""
-        from ganger.domain.admission.configuration.read import read_configuration  # slow, seldom needed
+        from ganger.interpreting.admission.configuration.read import read_configuration  # slow, seldom needed
 
         return self.set_configuration(read_configuration(document))
 

@@ -13,7 +13,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
 if TYPE_CHECKING:  # slow to import
-    from ganger.domain.observing.gangs.simulated_gangs import SimulatedGangs
+    from ganger.interpreting.observing.gangs.simulated_gangs import SimulatedGangs
 
 _Change: TypeAlias = "Callable[[SimulatedGangs], Iterable[ev.Payload]]"
 
@@ -74,7 +74,7 @@ class BatchGangs:
 
     def _apply(self, change: _Change) -> list[ev.Payload]:
         if self._gangs is None:
-            from ganger.domain.observing.gangs.simulated_gangs import SimulatedGangs
+            from ganger.interpreting.observing.gangs.simulated_gangs import SimulatedGangs
 
             self._gangs = SimulatedGangs(self._state, self._manifest_of)
             for earlier in self._changes:

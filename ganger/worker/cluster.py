@@ -9,11 +9,11 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from ganger.domain.admission.given_objects import ManifestOrModel
 from ganger.domain.errors import Forbidden, PositionConflict
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.upcasters import encode_event_for_append
+from ganger.interpreting.admission.given_objects import ManifestOrModel
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.errors import DamageFound, StoreError
 from ganger.store.log import EventLog

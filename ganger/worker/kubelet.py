@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Mapping
 from operator import attrgetter
 from typing import Any
 
-from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.log.events import (
     BindingCompleted,
@@ -27,6 +26,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.interpreting.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.worker.batch import Batch
 
 ACTOR = "kubelet"

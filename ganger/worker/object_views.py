@@ -6,7 +6,6 @@ from typing import Any, ClassVar
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.kube.kinds import PRIORITY_CLASS, Kind
 from ganger.domain.kube.times import rfc3339
@@ -18,6 +17,7 @@ from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, NodeRecord, Pod, StatusCondition, StoredObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
+from ganger.interpreting.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS
 from ganger.worker.folded_log import FoldedLog
 
 Record = Pod | Group | NodeRecord | StoredObject

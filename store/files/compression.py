@@ -16,7 +16,7 @@ from typing import BinaryIO, Final, Literal, Protocol, cast
 
 import zstandard
 
-from ganger.domain.admission.encodings import SNIFF_BYTES, converter_to_utf8
+from ganger.domain.kube.encodings import SNIFF_BYTES, converter_to_utf8
 from ganger.store.errors import BadArchive, TooLarge, WrongKindOfFile
 
 MAX_WINDOW_BYTES: Final = 128 << 20

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.describing.advice import advice_if_binding_is_unfit
 from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.plugins.registry import USAGE_FILTERS
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
+from ganger.interpreting.describing.advice import advice_if_binding_is_unfit
 from ganger.store.engine import Store
 from support.running.advising import Advising
 from support.running.record_writing import NODE, listed_pod

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
+from ganger.interpreting.observing.observer import Observation
 from ganger.record.advising import PAUSE_AFTER_ERROR_US, RecorderAdvice
 from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
 from ganger.record.gaps import GapTracker

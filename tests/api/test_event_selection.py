@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from ganger.api.log_stream import MEDIA_TYPE, stream_sse_events
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.history.selection import sorted_object_events
 from support.objects.build import composite, group, node, pod

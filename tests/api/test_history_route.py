@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.running.api_world import GANGER_V1, GROUPS, Api

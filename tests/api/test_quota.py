@@ -7,7 +7,7 @@ from copy import deepcopy
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.audit.story.story import build_story_page
 from ganger.cli.text.report import render_report, report_csv
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt

@@ -11,7 +11,7 @@ from ganger import decide
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.history.attempts import attempts_of
 from ganger.history.excerpt import Excerpt, ExcerptBound

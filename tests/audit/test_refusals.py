@@ -6,15 +6,15 @@ from random import Random
 import pytest
 
 from ganger.audit.rejections import RejectionFilter, list_rejections
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import VerdictObserved
-from ganger.domain.observing.read_redactor import ReadRedactor
-from ganger.domain.redaction.pseudonyms import Pseudonyms
-from ganger.domain.workloads.creation.missing_pods import pending_creation_of
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.queues.refusals import queue_refusal_reasons
 from ganger.history.attempts import attempts_of
+from ganger.interpreting.observing.read_redactor import ReadRedactor
+from ganger.interpreting.redaction.pseudonyms import Pseudonyms
+from ganger.interpreting.workloads.creation.missing_pods import pending_creation_of
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.queues.refusals import queue_refusal_reasons
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

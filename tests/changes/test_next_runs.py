@@ -11,11 +11,11 @@ import pytest
 from ganger.changes.listing import list_changes
 from ganger.changes.next_runs import NONE_TESTED, NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.changes.wording import ChangesWording
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.workloads.user_job_kinds import parse_job_kinds
 from ganger.history.times.moments import Moment
+from ganger.interpreting.workloads.user_job_kinds import parse_job_kinds
 from ganger.report.projection import build_projection
 from ganger.testing.manifests import GPU, composite, group, group_with_pods
 from ganger.why.blame.last_run import changes_before_next_run

@@ -5,8 +5,8 @@ from random import Random
 import pytest
 
 from ganger.changes.listing import list_changes
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.why.question import search_budget, why
 from support.running.breaking_pools import POOLS, node_of, play
 from support.running.changing_cluster import ChangingCluster

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.workloads.trimming.observed_manifests import best_effort_object_key
+from ganger.interpreting.workloads.trimming.observed_manifests import best_effort_object_key
 from ganger.record.autoscaler_follower import AutoscalerFollower
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.opening import resolve_cluster_access

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import KINDS
-from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.interpreting.workloads.needed_kinds import BUILT_IN
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
     http_reply,

@@ -3,7 +3,7 @@
 import json
 
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.jobs.registry import READER_OF
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 

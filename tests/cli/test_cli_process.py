@@ -267,18 +267,18 @@ UNREAD = {
     "alembic",
     "jsonpatch",
     "ganger.domain.devices.cel.compiler",
-    "ganger.domain.workloads.gang_systems",
+    "ganger.interpreting.workloads.gang_systems",
     "sqlalchemy.dialects.postgresql",
 }
 """What no command needs that reads an SQLite file of today."""
 DECIDING = {
-    "ganger.domain.admission.admit",
+    "ganger.interpreting.admission.admit",
     "ganger.why.explaining.explain",
     "ganger.domain.scheduling.cycle",
     "ganger.domain.scheduling.preemption",
 }
 PLUGINS = {"ganger.domain.nodes.plugins.registry", "ganger.domain.devices.cel"}
-EXPLAINING = {"ganger.domain.describing.figures"}
+EXPLAINING = {"ganger.interpreting.describing.figures"}
 SQL = {"sqlalchemy", "sqlite3"}
 OTHER_FORMATS = {"yaml", "ganger.sources.reading.audit_logs"}
 CLUSTERS = ROOT / "examples" / "clusters"
@@ -298,12 +298,12 @@ CLUSTERS = ROOT / "examples" / "clusters"
         pytest.param(["history", "pod", "held"], UNREAD | DECIDING, id="history"),
         pytest.param(
             ["why", "pod", "held", "--deadline", "0"],
-            UNREAD | {"ganger.domain.admission.admit", "yaml"},
+            UNREAD | {"ganger.interpreting.admission.admit", "yaml"},
             id="why",
         ),
         pytest.param(
             ["why", "pg", "big"],
-            UNREAD | {"yaml", "ganger.domain.admission.api_types.kube_scheduler"},
+            UNREAD | {"yaml", "ganger.interpreting.admission.api_types.kube_scheduler"},
             id="why, and what would help",
         ),
         pytest.param(["log", "head"], UNREAD | DECIDING | {"rich"}, id="log head"),

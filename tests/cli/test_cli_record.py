@@ -12,7 +12,7 @@ import pytest
 
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.store.engine import upgrade_store
 from ganger.worker.clocks import wall_us
 from support.api_servers.changing_api_server import ChangingApiServer

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from ganger import open as open_cluster
-from ganger.domain.findings.shortage import Unit
+from ganger.interpreting.findings.shortage import Unit
 from ganger.questions.notes import ProgressBar
 from ganger.reproduce.answers import Answer
 from support.commands.cli_world import Ganger

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds
+from ganger.interpreting.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds
 from support.objects.busy_clusters import BusyCluster
 from support.paths import DATA
 

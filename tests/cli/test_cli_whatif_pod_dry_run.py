@@ -11,7 +11,7 @@ import trustme
 import yaml
 
 from ganger.domain.kube.wording import plural
-from ganger.domain.workloads.jobs.harmless_fields import POD_TEMPLATE, SPECS
+from ganger.interpreting.workloads.jobs.harmless_fields import POD_TEMPLATE, SPECS
 from ganger.testing.manifests import node
 from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import needs_assets, wait_until

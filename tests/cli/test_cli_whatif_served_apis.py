@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP, PRIORITY_CLASS
-from ganger.domain.workloads.validation.served_apis import describe_dropped_field
+from ganger.interpreting.workloads.validation.served_apis import describe_dropped_field
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.objects import build

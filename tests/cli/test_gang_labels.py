@@ -8,7 +8,7 @@ import pytest
 
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.domain.workloads.read_kinds.published_policy import POLICY, policy_annotation
+from ganger.interpreting.workloads.read_kinds.published_policy import POLICY, policy_annotation
 from ganger.testing.manifests import group, node, pod, priority_class
 from support.real_cluster.cluster import gang_labels
 

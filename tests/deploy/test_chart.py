@@ -12,10 +12,10 @@ import pytest
 import yaml
 
 from ganger.cli.policies import read_scheduler_config
-from ganger.domain.admission.configuration.policy import dump_policy
 from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
 from ganger.domain.log.scheduler_version import VERSION
-from ganger.domain.workloads.user_job_kinds import job_kind_to_manifest
+from ganger.interpreting.admission.configuration.policy import dump_policy
+from ganger.interpreting.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.questions.manifest_files import read_job_kinds
 from support.api_servers.real_api_server import needs_assets
 from support.api_servers.shared_planes import shared_api_server

@@ -4,8 +4,8 @@ import pytest
 
 from ganger.audit.story.rivals import Rivals
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.history.timeline import build_timeline
 from ganger.queue.listing import queue_listing_of

@@ -7,8 +7,8 @@ import pytest
 
 from ganger.audit.rejections import RejectionFilter, list_rejections
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.history.timeline import build_timeline
 from ganger.why.question import why

@@ -4,10 +4,10 @@ from collections.abc import Callable
 
 import pytest
 
-from ganger.domain.describing.difference import StateDifference
 from ganger.domain.kube.times import SECOND
 from ganger.history.diff import diff_cluster_between
 from ganger.history.times.moments import Moment
+from ganger.interpreting.describing.difference import StateDifference
 from ganger.store.engine import Store
 from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
 from support.running.live_cluster import Live

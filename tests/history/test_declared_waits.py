@@ -6,8 +6,8 @@ import pytest
 
 from ganger.audit.rejections import RejectionFilter, list_rejections
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.excerpt import Excerpt
 from ganger.history.selection import object_events

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.history.stops import stops_of_job
 from ganger.report.projection import build_projection

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.stops import stops_of_job
 from support.objects.build import node, pod
 from support.objects.sample_jobs import SAMPLES

@@ -6,7 +6,7 @@ import pytest
 from sqlalchemy import Connection, Engine, event
 
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.store.engine import Store

@@ -4,12 +4,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from ganger.domain.describing.field_changes import changed_fields, undo_field
-from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Blame
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.events import NotWatched
 from ganger.history.lasting_changes import read_changes
 from ganger.history.recent_versions import RecentVersions
+from ganger.interpreting.describing.field_changes import changed_fields, undo_field
+from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, Blame
 from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import configuration, group, node, pod, priority_class
 from ganger.why.blame.operations import lasting_changes

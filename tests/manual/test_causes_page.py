@@ -8,7 +8,7 @@ from posixpath import relpath
 
 import pytest
 
-from ganger.domain.findings.finding import Stage
+from ganger.interpreting.findings.finding import Stage
 from ganger.why.checks.registry import checks_of
 from support.commands.cli_world import Ganger
 from support.manual.markdown import REFERENCE, with_generated

@@ -5,7 +5,7 @@ import re
 import pytest
 from msgspec.structs import fields
 
-from ganger.domain.workloads.jobs.job_kind import JobKindSpec, RoleDeclaration
+from ganger.interpreting.workloads.jobs.job_kind import JobKindSpec, RoleDeclaration
 from support.manual.markdown import REFERENCE
 
 

@@ -1,6 +1,6 @@
 """The tables of docs/reference/kinds.md come from the declarations of the kinds of job."""
 
-from ganger.domain.workloads.jobs.registry import READERS
+from ganger.interpreting.workloads.jobs.registry import READERS
 from support.manual.markdown import REFERENCE, table, with_generated
 
 PAGE = REFERENCE / "kinds.md"

@@ -15,9 +15,9 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
-from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.kinds import kind_of
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
+from ganger.interpreting.findings.finding import Outlook
 from ganger.record.obstacles import ObstacleReason
 from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics

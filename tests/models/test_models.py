@@ -15,10 +15,10 @@ from pydantic import ValidationError
 import ganger
 from ganger import models
 from ganger.api.kubernetes.object_schemas import object_schemas
-from ganger.domain.admission.api_types.go_types import WrongTypes
-from ganger.domain.admission.api_types.structs import Struct, fields_of
-from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import Invalid
+from ganger.interpreting.admission.api_types.go_types import WrongTypes
+from ganger.interpreting.admission.api_types.structs import Struct, fields_of
+from ganger.interpreting.admission.rules_by_kind import RULES
 from ganger.models import alpha, objects
 from ganger.models.examples import EXAMPLES
 from ganger.testing.memory_cluster import MemoryCluster

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
 from ganger.plan.load import CannotPlan
 from ganger.plan.recorded_jobs import TOO_LARGE
 from ganger.plan.recorded_load import LoadBuilder, read_load_from_store

@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ganger.domain.admission.admit import IGNORED_IN_POD_SPEC
-from ganger.domain.admission.api_types.structs import fields_of
-from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.profile import (
     Weights,
 )
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
+from ganger.interpreting.admission.admit import IGNORED_IN_POD_SPEC
+from ganger.interpreting.admission.api_types.structs import fields_of
+from ganger.interpreting.admission.rules_by_kind import RULES
 from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, LIBPQ_DEFAULTS, POOL_SIZE, SESSION_SETTINGS
 from support.api_servers.recorder_resources import RESOURCES
 from support.paths import REPO

@@ -193,7 +193,7 @@ def test_stale_files_of_an_earlier_build_are_not_installed(clone: Path, project:
     stale.write_text("raise ImportError('an earlier layout')\n")
     python = _install(project / "environment", str(clone))
     assert _run_python(
-        python, project, "-c", "import ganger.domain.admission.documents as each; print(each)"
+        python, project, "-c", "import ganger.interpreting.admission.documents as each; print(each)"
     ).count("documents.py")
 
 

@@ -5,8 +5,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.pod_affinity import REQUIRED
+from ganger.interpreting.findings.finding import Outlook
 from ganger.why.waiting.overview import unstarted_jobs
 from support.objects.build import pod
 from support.objects.busy_clusters import POOL, POOLS, busy_clusters

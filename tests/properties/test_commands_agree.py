@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.gpus.cards import CARD, to_card_count
+from ganger.interpreting.gpus.cards import CARD, to_card_count
 from support.comparing.command_agreement import disagreements, jobs_of, metrics_of
 from support.objects.build import Manifest
 from support.objects.job_objects import owned

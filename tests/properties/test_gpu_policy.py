@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule, run_state_machine_as_test
 from msgspec.structs import replace
 
-from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
@@ -19,6 +18,7 @@ from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.testing.actions import ChangeField
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import pod, topology_constraint

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.events import GroupAttempted, PodBound
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.interpreting.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.replay.exporting.log_window import (
     batch_boundary_before,
     build_start_with_older_events,

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 import ganger as library
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.record.recorder import Recorder
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.opening import resolve_cluster_access

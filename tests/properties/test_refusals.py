@@ -9,7 +9,7 @@ import pytest
 
 from ganger.audit import rejections_of_period
 from ganger.audit.rejections import Paging, RejectionFilter, find_rejections
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.replay.exporting.retention import prune
 from ganger.worker.clocks import VirtualClock

@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, VOLUME_KINDS
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.events import KindListed
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.testing.manifests import GPU, group, node, pod
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete

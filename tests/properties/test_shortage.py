@@ -6,9 +6,9 @@ from itertools import combinations
 import pytest
 
 from ganger.cli.text.why import render_why
-from ganger.domain.findings.finding import Fix
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shortage import Horizon, Unit
+from ganger.domain.kube.phrase import Audience, Ref
+from ganger.interpreting.findings.finding import Fix
+from ganger.interpreting.findings.shortage import Horizon, Unit
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import build_explanation

@@ -6,10 +6,10 @@ from unittest.mock import patch
 
 import pytest
 
-from ganger.domain.findings.finding import Outlook
-from ganger.domain.findings.headline import main_detail_of
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_affinity import REQUIRED
+from ganger.interpreting.findings.finding import Outlook
+from ganger.interpreting.findings.headline import main_detail_of
 from ganger.why.answer.concluding import shown_findings_and_prospect
 from ganger.why.answer.outlook import with_figures_of_headlines, with_holders_of_shortages
 from ganger.why.checks.runner import findings_of

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.workloads.jobs.registry import READERS
+from ganger.interpreting.workloads.jobs.registry import READERS
 from ganger.testing.manifests import node, pod
 from support.objects.busy_clusters import BusyCluster, busy_clusters
 from support.objects.sample_jobs import OWN_KIND, SAMPLES

@@ -14,8 +14,8 @@ import pytest
 
 from ganger.cli.source.backends import open_for_reading
 from ganger.domain.errors import CorruptLog, Expired
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.workloads.jobs.job_view import JobView, view_of
 from ganger.questions import observing
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.worker.cluster import Cluster

@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import device_view
-from ganger.domain.findings.edits import DeleteObject, PutObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.findings.edits import DeleteObject, PutObject
 from ganger.store.engine import open_store
 from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.workloads.kind_traits import candidate_kinds
+from ganger.interpreting.workloads.kind_traits import candidate_kinds
 from support.suite.rounds import rounds
 from support.twins.changes import Change, edit_of
 from support.twins.judge import disagreements, harms_of

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from ganger.domain.findings.finding import Outlook
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.finding import Outlook
 from ganger.store.log import EventLog
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.question import why_job

@@ -15,13 +15,13 @@ from ganger.domain.errors import Forbidden
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Keep, PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.observing import journal
-from ganger.domain.observing.journal import Journal
-from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state import reducer
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.domain.workloads.trimming.observed_manifests import best_effort_object_key
+from ganger.interpreting.observing import journal
+from ganger.interpreting.observing.journal import Journal
+from ganger.interpreting.observing.observer import Observation, Observer
+from ganger.interpreting.workloads.trimming.observed_manifests import best_effort_object_key
 from ganger.record.writer import RecordWriter
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store

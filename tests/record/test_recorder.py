@@ -22,9 +22,9 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, NotWatched
 from ganger.domain.state.snapshots.codec import copy_state, decode_state
-from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read
-from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.history.gaps import gaps_between
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest, is_kind_read
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.record.arrivals import Scope
 from ganger.record.recorder import OtherNamespaces, Recorder
 from ganger.record.restarting_recorder import RestartingRecorder

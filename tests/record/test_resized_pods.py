@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.watches import parse_pod_watch_line
 from ganger.store.engine import Store

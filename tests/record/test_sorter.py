@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.observing.observer import Observation
+from ganger.interpreting.observing.observer import Observation
 from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
 from ganger.record.change_sorter import (
     EARLY_POD_DELAY_S,

@@ -15,8 +15,8 @@ import pytest
 
 from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.observing.journal import Journal
-from ganger.domain.observing.observer import Observer
+from ganger.interpreting.observing.journal import Journal
+from ganger.interpreting.observing.observer import Observer
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.projection import build_projection
 from ganger.store.engine import open_store

@@ -5,8 +5,8 @@ from itertools import product
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.gpus.cards import GpuNeed
 from ganger.domain.kube.taints import Taint, Toleration
+from ganger.interpreting.gpus.cards import GpuNeed
 from ganger.report.idle_gpus import idle_gpu_time_while_jobs_wait
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth
 

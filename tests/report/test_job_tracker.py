@@ -13,7 +13,6 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log import events as ev
@@ -21,6 +20,7 @@ from ganger.domain.log.envelope import canonical_json, decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.gpus.cards import CARD
 from ganger.report.rows import capacity_periods
 from ganger.report.tracker import JobTracker
 from ganger.store.engine import open_store

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from msgspec.structs import astuple
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.gpus.cards import CARD
 from ganger.plan.waits import summarize_waits
 from ganger.report.report import build_report
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.workloads.jobs.job_view import view_of
+from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.questions.observing import open_saved_or_running_cluster
 from ganger.questions.settings import ObservedCluster
 from ganger.reproduce.answers import answer_of_dump

@@ -5,7 +5,7 @@ Karpenter and Cluster Autoscaler buy nodes for the Pods whose reason is `Unsched
 
 import pytest
 
-from ganger.domain.workloads.read_kinds.published_policy import LEASES
+from ganger.interpreting.workloads.read_kinds.published_policy import LEASES
 from ganger.testing.manifests import GPU, node, pod
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.real_cluster.cluster import condition_of, gang_labels, node_of, shared_cluster

@@ -12,11 +12,11 @@ import yaml
 from ganger.domain.kube import kinds
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.observing.observer import Observation
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
+from ganger.interpreting.observing.observer import Observation
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.api_requests import MERGE_PATCH, RequestPool, no_response_placeholder

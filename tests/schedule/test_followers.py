@@ -6,16 +6,16 @@ from io import BytesIO
 import msgspec
 import pytest
 
-from ganger.domain.admission.check_stored import StoredManifestChecker
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import BELOW_MINIMUM
+from ganger.interpreting.admission.check_stored import StoredManifestChecker
+from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.actuator import below_minimum_message

@@ -4,9 +4,9 @@ from io import BytesIO
 
 import pytest
 
-from ganger.domain.observing.journal import Journal
-from ganger.domain.observing.observer import Observer
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.interpreting.observing.journal import Journal
+from ganger.interpreting.observing.observer import Observer
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.desired_status import desired_pod_status

@@ -10,8 +10,6 @@ from weakref import WeakSet
 import pytest
 
 from ganger.api.monitoring.job_metrics import JobMetrics
-from ganger.domain.admission import check_stored
-from ganger.domain.gpus import counts as gpu_counts
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
@@ -20,8 +18,10 @@ from ganger.domain.state import queue, stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.gpu import policy_state
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs import owner_lookup
-from ganger.domain.workloads.queues.kueue import reading
+from ganger.interpreting.admission import check_stored
+from ganger.interpreting.gpus import counts as gpu_counts
+from ganger.interpreting.workloads.jobs import owner_lookup
+from ganger.interpreting.workloads.queues.kueue import reading
 from ganger.schedule import status_reporter
 from ganger.schedule.api_requests import ServerAnswer
 from ganger.schedule.scheduler_metrics import SchedulerMetrics

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import group, node, pod, priority_class, topology_constraint
 from ganger.why.checks.runner import headline_text_for

@@ -11,7 +11,6 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
@@ -20,6 +19,7 @@ from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode
 from ganger.domain.state.state import State
 from ganger.history.lookup.partial_names import find_by_partial_name
 from ganger.history.times.moments import Moment
+from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log

@@ -10,7 +10,6 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
-from ganger.domain.describing.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -27,6 +26,7 @@ from ganger.domain.log.events import (
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.volumes.topology import ZONE
+from ganger.interpreting.describing.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED
 from ganger.record.handover import SchedulerRole, role_change_events
 from ganger.record.progress import RecorderProgress
 from ganger.record.writer import RecordWriter

@@ -10,9 +10,9 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError
-from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls, to_plain_json
+from ganger.interpreting.admission.documents import read_documents
+from ganger.interpreting.workloads.trimming.trimmed_objects import decode_without_nulls, to_plain_json
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log

@@ -5,9 +5,9 @@ import io
 
 import pytest
 
-from ganger.domain.admission.documents import read_documents
-from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
+from ganger.domain.kube.encodings import as_utf8
+from ganger.interpreting.admission.documents import read_documents
 from ganger.store.files.compression import as_utf8_stream, open_decompressed
 
 TEXT = "kind: Pod\r\nnote: Fő 日本 😀\r\n"

@@ -7,8 +7,8 @@ import pytest
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.events import VERSIONS
 from ganger.domain.state.snapshots.codec import READABLE_FORMATS
-from ganger.domain.workloads.needed_kinds import DECLARED
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.workloads.needed_kinds import DECLARED
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.schedule.leading import LeaderCandidate
 from ganger.store.append import EventBatch
 from ganger.store.databases.postgres import MIN_COPY_EVENTS

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference
+from ganger.interpreting.workloads.jobs.pods_of_jobs import owner_reference
 from ganger.testing.manifests import GPU, node, pod
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.whatif import whatif

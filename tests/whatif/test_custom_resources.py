@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.testing.manifests import GPU
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from support.objects.job_objects import new_job

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, expand_job
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, expand_job
 from ganger.testing import manifests
 from support.commands.odd_input import ganger, no_settings
 from support.objects import gang_jobs as jobs

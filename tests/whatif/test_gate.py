@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.testing.manifests import node, pod
 from support.commands.cli_world import Ganger
 from support.objects.sample_jobs import OWN_KIND, SAMPLES, template_of

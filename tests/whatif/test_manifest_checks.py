@@ -6,9 +6,12 @@ import re
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
-from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes, manifest_faults
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.read_kinds.field_selection import pick_declared_fields
+from ganger.interpreting.workloads.validation.manifest_faults import (
+    describe_possible_mistakes,
+    manifest_faults,
+)
 from ganger.whatif.apply_manifests import validate_update
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.why.trial.editing import read_only_kind_of_manifest

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.validation.operators.registry import operator_doubts
+from ganger.interpreting.workloads.validation.operators.registry import operator_doubts
 from ganger.testing.manifests import pod
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from support.commands.cli_world import Ganger

@@ -5,9 +5,9 @@ import re
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.validation.operators.registry import (
+from ganger.interpreting.workloads.jobs.pods_of_jobs import qualified_kind
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.validation.operators.registry import (
     check_update_of_running_job,
     operator_doubts,
     raise_if_operator_refuses,

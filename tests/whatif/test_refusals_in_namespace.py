@@ -5,8 +5,8 @@ import json
 import pytest
 
 from ganger.cli.text.whatif import render_whatif
-from ganger.domain.findings.finding import Effect
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.interpreting.findings.finding import Effect
 from ganger.testing.manifests import node
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete

@@ -4,8 +4,8 @@ import ast
 import re
 from pathlib import Path
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Stage
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Stage
 from ganger.why.checks.registry import checks_of
 from support.paths import REPO
 
@@ -28,7 +28,10 @@ def test_finding_code_literals_occur_only_in_checks_and_lack_a_constant():
     wrong = {}
     for folder in ("api", "domain", "ganger", "store"):
         for path in (REPO / folder).rglob("*"):
-            if path.suffix in (".py", ".html", ".js") and path.resolve() != REPO / "domain/findings/codes.py":
+            if (
+                path.suffix in (".py", ".html", ".js")
+                and path.resolve() != REPO / "ganger/interpreting/findings/codes.py"
+            ):
                 allowed = set() if STAGE_FOLDERS.isdisjoint(path.parents) else OF_CHECKS - DECLARED
                 if codes := bare_codes(path) - allowed:
                     wrong[str(path.relative_to(REPO))] = codes

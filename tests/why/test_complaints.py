@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.workloads.failed_conditions import is_failed_condition
+from ganger.interpreting.workloads.failed_conditions import is_failed_condition
 from ganger.record.writer import RecordWriter
 from ganger.replay.exporting.redact import redact_log
 from ganger.testing.manifests import GPU

@@ -5,7 +5,7 @@ import pytest
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.history.excerpt import Excerpt
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import Expired, NotFound
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.describing.figures import VerdictKind
 from ganger.store.engine import Store
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.objects.strategies import priority_class

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import pytest
 
-from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import kind_named
+from ganger.interpreting.describing.figures import VerdictKind
 from ganger.why.question import search_budget, why
 from support.running.observed import observed, recorded
 

@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.jobs.pods_of_jobs import expand_job
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.jobs.pods_of_jobs import expand_job
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.testing import manifests
 from support.questions.asking import answer, codes
 from tests.schedule.test_gangs_of_kueue import owned_by

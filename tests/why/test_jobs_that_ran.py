@@ -5,7 +5,7 @@ import pytest
 from ganger.audit.story.story import build_story_page
 from ganger.cli.text.overview import render_unstarted_jobs
 from ganger.cli.text.why import render_why
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.why.answer.headline import describe_job_state, headline_of
 from ganger.why.question import why_job

@@ -5,7 +5,7 @@ from copy import deepcopy
 
 import pytest
 
-from ganger.domain.findings.finding import Outlook
+from ganger.interpreting.findings.finding import Outlook
 from support.commands.cli_world import Ganger
 from support.objects.build import group, pod
 from support.paths import DATA

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.why.checks.registry import checks_of
 from ganger.why.next_steps.adding import with_next_steps
 from ganger.why.next_steps.by_code import STEPS

@@ -6,7 +6,7 @@ import pytest
 from msgspec import json
 
 from ganger.cli.text.why import render_why
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.phrase import Audience
 from ganger.why.answer.headline import describe_remedy, headline_of, rival_jobs_caveat
 from ganger.why.counterfactuals import more_nodes, search_budget
 from ganger.why.counterfactuals.search_budget import SearchBudget

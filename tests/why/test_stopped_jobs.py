@@ -5,7 +5,7 @@ import json
 import pytest
 
 from ganger.cli.agents.views import why_result_fields
-from ganger.domain.findings.stops import Stop, StopCause
+from ganger.interpreting.findings.stops import Stop, StopCause
 from ganger.why.answer.headline import headline_of
 from ganger.why.checks.common.stop_cures import cure_for, find_suspect_node
 from support.commands.cli_world import Ganger

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import budget, group, node, pod, priority_class
 from ganger.why.counterfactuals.search_budget import SearchBudget

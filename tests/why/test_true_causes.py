@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from ganger.advising.unmodelled_reasons import classify_reason, unmodelled_reasons
-from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import kind_named
+from ganger.interpreting.describing.figures import CauseKind
 from ganger.why.question import search_budget, why
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, refused

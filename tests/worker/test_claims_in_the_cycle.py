@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import Manifest, configuration, group, group_with_pods, node, pod

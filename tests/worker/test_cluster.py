@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.admission.admit import update
 from ganger.domain.errors import (
     AlreadyExists,
     CorruptLog,
@@ -25,6 +24,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
+from ganger.interpreting.admission.admit import update
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import IdempotencyMismatch
 from ganger.store.snapshots import Snapshots

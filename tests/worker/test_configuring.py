@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.errors import Invalid
 from ganger.domain.kube.profile import Profile
 from ganger.domain.log.events import GroupAttempted, SchedulerConfigured
+from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.replay.replay import replay
 from ganger.store.engine import Store
 from ganger.testing.profiles import profiles

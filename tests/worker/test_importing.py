@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.interpreting.admission.groups import PROTECTION_FINALIZER
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

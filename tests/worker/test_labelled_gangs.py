@@ -8,10 +8,10 @@ from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.stored_manifests import RUN_SECONDS
+from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.testing.manifests import group, node, pod, priority_class
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.batch import Batch

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.admission.admit import update
 from ganger.domain.errors import AlreadyExists, Conflict
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.log.envelope import decode_line
+from ganger.interpreting.admission.admit import update
 from ganger.store.append import EventBatch
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull, StoreUnavailable

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 
 import numpy as np
 
-from ganger.domain.findings.phrase import Phrase, Private, Ref, RefList
 from ganger.domain.kube.node_selectors import selector_text
+from ganger.domain.kube.phrase import Phrase, Private, Ref, RefList
 from ganger.domain.kube.pod_affinity import Peer, PodTerm, term_selects_peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Points, Rows

@@ -11,8 +11,8 @@ from typing import ClassVar, Literal, NamedTuple
 
 import numpy as np
 
-from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, NodeColumns

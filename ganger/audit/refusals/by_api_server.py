@@ -12,33 +12,33 @@ from typing import Any, Final
 import msgspec
 
 from ganger.audit.refusals.standing import Report, StandingRefusals
-from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log import events as ev
 from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
-from ganger.domain.workloads.creation.refusals import (
-    CreationRefusal,
-    is_duplicate_creation,
-    may_report_refusal,
-    parse_creation_refusal,
-    refusal_in_status,
-)
-from ganger.domain.workloads.jobs.reader import JobFacts
-from ganger.domain.workloads.jobs.registry import READER_OF, REPEATING_KINDS
-from ganger.domain.workloads.lives.demand import PARSE_ERRORS
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, quote_stored_event
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.history import MAX_PAUSE_US, pod_phase_in
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
+from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.creation.refusals import (
+    CreationRefusal,
+    is_duplicate_creation,
+    may_report_refusal,
+    parse_creation_refusal,
+    refusal_in_status,
+)
+from ganger.interpreting.workloads.jobs.reader import JobFacts
+from ganger.interpreting.workloads.jobs.registry import READER_OF, REPEATING_KINDS
+from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, quote_stored_event
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

@@ -7,22 +7,22 @@ from typing import Final
 import msgspec
 
 from ganger.audit.refusals.standing import REFUSED, Report, StandingRefusals
-from ganger.domain.describing.rejection_reasons import GANG_REJECTED, general_words, message_reasons
-from ganger.domain.findings.finding import Stage
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.domain.workloads.lives.demand import PARSE_ERRORS, PartLife
-from ganger.domain.workloads.lives.pod_life import SeenTime
-from ganger.domain.workloads.queues import refusals
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, quote_stored_event
-from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER
-from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.logged_rejections import LoggedRejection, decode_verdicts, gang_of_verdict
+from ganger.interpreting.describing.rejection_reasons import GANG_REJECTED, general_words, message_reasons
+from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS, PartLife
+from ganger.interpreting.workloads.lives.pod_life import SeenTime
+from ganger.interpreting.workloads.queues import refusals
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, quote_stored_event
+from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.reporters.kai import KAI_SCHEDULER
+from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, SCHEDULED
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

@@ -14,10 +14,10 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Stage
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.finding import Stage
 from ganger.store.chain import StoredEvent
 
 REFUSED: Final = "refused"

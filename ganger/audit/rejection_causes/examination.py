@@ -13,18 +13,18 @@ from typing import Final, NamedTuple
 from ganger.audit.rejection_items import RejectionCause
 from ganger.audit.story.past_job import PastCases, as_its_attempt_saw_it
 from ganger.audit.story.steps import key_of_cause
-from ganger.domain.findings.codes import Trait, codes_with
-from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
-from ganger.domain.findings.headline import main_detail_of
-from ganger.domain.findings.phrase import Audience, Phrase, Ref
+from ganger.domain.kube.phrase import Audience, Phrase, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.jobs import top_owner_of
+from ganger.interpreting.findings.codes import Trait, codes_with
+from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.interpreting.findings.headline import main_detail_of
+from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.answer.concluding import shown_findings_and_prospect

@@ -16,15 +16,15 @@ import msgspec
 
 from ganger.audit.reexamination import WaitTurns, pod_likeness
 from ganger.audit.rejection_causes.examination import deletes_gang, ends_wait
-from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

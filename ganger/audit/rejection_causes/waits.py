@@ -30,12 +30,12 @@ from ganger.audit.rejections import (
     is_wanted_cause,
     select_rejections,
 )
-from ganger.domain.describing.rejection_reasons import attempt_likeness, general_words
-from ganger.domain.findings.finding import Outlook
-from ganger.domain.findings.phrase import Audience, always_visible
+from ganger.domain.kube.phrase import Audience, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import parse_period
+from ganger.interpreting.describing.rejection_reasons import attempt_likeness, general_words
+from ganger.interpreting.findings.finding import Outlook
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.waiting.overview import CheckTimeLimit
 from ganger.worker.cluster import Cluster

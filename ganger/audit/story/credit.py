@@ -11,10 +11,10 @@ from typing import Final, TypeAlias
 
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.rivals import Release
-from ganger.domain.findings.changes import Change
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.objects import Pod
 from ganger.history.followed_pods import lives_of_pods
+from ganger.interpreting.findings.changes import Change
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.case.case import Case

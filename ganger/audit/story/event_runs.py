@@ -14,18 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from ganger.domain.describing.event_summaries import (
-    OUTCOME_LABELS,
-    describe_advice,
-    describe_attempt_result,
-    summarize_event,
-)
-from ganger.domain.describing.rejection_reasons import (
-    attempt_likeness,
-    general_words,
-)
-from ganger.domain.findings.changes import FieldChange
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log import events as ev
@@ -33,8 +22,6 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
-from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.history import pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
@@ -45,6 +32,19 @@ from ganger.history.read_object_changes import (
     PodProblem,
 )
 from ganger.history.updates import ObjectVersions
+from ganger.interpreting.describing.event_summaries import (
+    OUTCOME_LABELS,
+    describe_advice,
+    describe_attempt_result,
+    summarize_event,
+)
+from ganger.interpreting.describing.rejection_reasons import (
+    attempt_likeness,
+    general_words,
+)
+from ganger.interpreting.findings.changes import FieldChange
+from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster import Cluster

@@ -31,19 +31,19 @@ from ganger.audit.story.wait_ends import (
     job_that_unblocked,
     operations_that_ended,
 )
-from ganger.domain.findings.changes import Operation
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
-from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import render_finding
-from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.ages import format_two_units
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
+from ganger.interpreting.findings.changes import Operation
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE
+from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.findings.shown import render_finding
+from ganger.interpreting.findings.stops import JobStops
 from ganger.store.chain import StoredEvent
 from ganger.why.answer.shown_changes import (
     change_lines,

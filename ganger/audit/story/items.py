@@ -3,7 +3,7 @@
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.findings.shown import ShownFinding
+from ganger.interpreting.findings.shown import ShownFinding
 from ganger.why.answer.explanation import ShownStop
 
 

@@ -14,20 +14,13 @@ from ganger.audit.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kue
 from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
 from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.changes import Action, Blame
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.endless_jobs import EndlessJobs
-from ganger.domain.findings.finding import Finding, Stage
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.lives.runs import JobLife
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
@@ -37,6 +30,13 @@ from ganger.history.lives import ObjectLife
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
+from ganger.interpreting.findings.changes import Action, Blame
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.endless_jobs import EndlessJobs
+from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.interpreting.findings.stops import JobStops
+from ganger.interpreting.workloads.lives.runs import JobLife
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise

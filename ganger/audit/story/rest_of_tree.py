@@ -9,8 +9,8 @@ from dataclasses import replace
 from itertools import zip_longest
 
 from ganger.audit.story.event_runs import PAUSE_US, PodChange
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER

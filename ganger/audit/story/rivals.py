@@ -7,21 +7,21 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.contention import Contention, find_contested_resource
-from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.gpu_names import is_gpu
+from ganger.domain.kube.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
-from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.history.arrivals import LaterArrivals
+from ganger.interpreting.describing.contention import Contention, find_contested_resource
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission

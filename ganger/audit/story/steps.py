@@ -16,15 +16,15 @@ from itertools import zip_longest
 from typing import Final, NamedTuple, Protocol
 
 from ganger.audit.story.event_runs import PAUSE_US, EventRun, PodChange
-from ganger.domain.findings.codes import Code, Trait, codes_with
-from ganger.domain.findings.finding import Finding, Stage
-from ganger.domain.findings.phrase import refs_in
-from ganger.domain.findings.shortage import Horizon
+from ganger.domain.kube.phrase import refs_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.workloads.lives.pod_life import LifeStage
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.read_object_changes import LifecycleChange
+from ganger.interpreting.findings.codes import Code, Trait, codes_with
+from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.interpreting.findings.shortage import Horizon
+from ganger.interpreting.workloads.lives.pod_life import LifeStage
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS
 

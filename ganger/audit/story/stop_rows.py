@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 from ganger.audit.story.event_runs import PAUSE_US, EventRun
 from ganger.audit.story.steps import StoryStep
-from ganger.domain.describing.stop_words import describe_stop, time_run_suffix
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.stops import Stop
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import rfc3339
+from ganger.interpreting.describing.stop_words import describe_stop, time_run_suffix
+from ganger.interpreting.findings.stops import Stop
 
 _MAX_LINES: Final = 4
 

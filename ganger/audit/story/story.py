@@ -12,19 +12,19 @@ from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.rivals import Rivals
 from ganger.audit.story.steps import StoryStep
 from ganger.audit.story.summary import summarize_life
-from ganger.domain.describing.stop_words import count_by_cause, describe_causes
-from ganger.domain.findings.phrase import Audience, Ref, always_visible
-from ganger.domain.findings.stops import JobStops
+from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectObserved
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.gaps import damage_notes
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
+from ganger.interpreting.describing.stop_words import count_by_cause, describe_causes
+from ganger.interpreting.findings.stops import JobStops
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.shown_stops import render_stops
 

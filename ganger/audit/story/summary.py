@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.workloads.lives.runs import Activity, JobLife, SteadyPeriod, length_of
+from ganger.interpreting.workloads.lives.runs import Activity, JobLife, SteadyPeriod, length_of
 
 _USUAL_STARTUP_US: Final = 10 * SECOND
 _NOTABLE_US: Final = 60 * SECOND

@@ -16,16 +16,16 @@ from ganger.audit.story.credit import Placement, is_of_unused_node, needed_chang
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.rivals import Release
 from ganger.audit.story.steps import key_of_cause
-from ganger.domain.describing.operations import join_changes
-from ganger.domain.describing.recoveries import is_improvement, is_worsening
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.changes import Action, Change, Operation
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Ref, refs_in
+from ganger.domain.kube.phrase import Ref, refs_in
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.recent_versions import RecentVersions
 from ganger.history.writes import Write, read_writes
+from ganger.interpreting.describing.operations import join_changes
+from ganger.interpreting.describing.recoveries import is_improvement, is_worsening
+from ganger.interpreting.findings.changes import Action, Change, Operation
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.store.chain import StoredEvent
 from ganger.why.blame.undoing import OBJECT_ACTIONS, UndoneCopies
 from ganger.why.case.case import Case

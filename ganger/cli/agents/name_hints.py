@@ -8,7 +8,7 @@ from typing import Final
 from ganger.cli.errors import FromServer
 from ganger.cli.source.backends import Questions
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.shown import JobCounts
+from ganger.interpreting.findings.shown import JobCounts
 from ganger.questions.errors import CannotDo
 from ganger.questions.targets import NameQuery
 

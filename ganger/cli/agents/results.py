@@ -11,8 +11,14 @@ from pydantic import Field
 from ganger.audit.story.items import StoryItem
 from ganger.changes.items import Changes, HurtJob, ListedOperation
 from ganger.cli.agents.shared_fields import Shared, ToolData, view_of
-from ganger.domain.describing.figures import Holder
-from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownQuote, ShownWarning
+from ganger.interpreting.describing.figures import Holder
+from ganger.interpreting.findings.shown import (
+    JobCounts,
+    ShownAdmission,
+    ShownFinding,
+    ShownQuote,
+    ShownWarning,
+)
 from ganger.quota.listing import QuotaFigures, QuotaJob, QuotaQueue
 from ganger.report.totals import Report
 from ganger.whatif.affected_jobs import JobDifference

@@ -9,8 +9,8 @@ from typing import NamedTuple
 from ganger.cli.agents.results import SourceAge
 from ganger.cli.source.backends import Questions, open_question_backend
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.times.present import clock_time
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.questions.local_questions import LocalQuestions
 from ganger.questions.settings import Settings
 from ganger.questions.source import CachedSource

@@ -29,7 +29,7 @@ from ganger.cli.console import staleness_notes
 from ganger.cli.source.backends import Questions
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.questions.errors import CannotDo
 from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.manifest_files import PastedText

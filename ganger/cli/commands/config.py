@@ -10,7 +10,7 @@ from ganger.cli import options
 from ganger.cli.errors import FromServer
 from ganger.cli.options import pass_settings
 from ganger.cli.source.flags import skip_store_options
-from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
+from ganger.interpreting.admission.configuration.write import CONFIGURATION, dump_configuration
 from ganger.questions.manifest_files import Manifests, add_location_to_errors, read_configuration
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import warn

@@ -12,8 +12,8 @@ from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.objects import ApiObject
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, Kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.labelled_manifests import gang_declared_by, gang_shown_by
 from ganger.history.history import HistoryEntry
 from ganger.questions.settings import Settings

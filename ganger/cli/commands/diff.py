@@ -7,7 +7,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import pass_settings
-from ganger.domain.describing.difference import StateDifference
+from ganger.interpreting.describing.difference import StateDifference
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note
 from ganger.questions.settings import ObservedCluster, Settings

@@ -52,7 +52,7 @@ def command(
     conditions and messages, so read it before you share it.
     """
     from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
-    from ganger.domain.workloads.read_scope import summarize_missing_rights
+    from ganger.interpreting.workloads.read_scope import summarize_missing_rights
     from ganger.questions.notes import format_kind_counts
     from ganger.sources.api_server.opening import open_live_cluster_source
     from ganger.sources.reading.dump_writer import write_dump

@@ -37,7 +37,7 @@ def command(settings: Settings, context: str | None, kubeconfig: Path | None) ->
 
 def _kinds_to_dump(context: str | None, kubeconfig: Path | None, settings: Settings) -> Sequence[Kind]:
     """Return the needed kinds that the cluster serves; if it cannot be reached, those all clusters serve."""
-    from ganger.domain.workloads.needed_kinds import ALWAYS_SERVED_KINDS
+    from ganger.interpreting.workloads.needed_kinds import ALWAYS_SERVED_KINDS
     from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
     from ganger.sources.api_server.opening import discover_needed_kinds, resolve_cluster_access
 

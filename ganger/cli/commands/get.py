@@ -12,9 +12,9 @@ from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.source.objects import ApiObject, labels_of
-from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import Kind, kind_or_event_named
+from ganger.interpreting.admission.label_selectors import LabelSelector, matches_labels
 from ganger.questions.notes import collect_notes, print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, NameQuery, is_single_name, parse_targets, split_name

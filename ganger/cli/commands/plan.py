@@ -416,7 +416,7 @@ def _read_jobs_nodes_and_config(
 
 
 def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
-    from ganger.domain.workloads.read_scope import summarize_missing_rights
+    from ganger.interpreting.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import read_load_from_source
     from ganger.questions.observing import open_sources
     from ganger.sources.reading.observation_source import ReadTally

@@ -38,7 +38,7 @@ def command(
     The recorder only lists and watches. It runs until it is interrupted, and goes on where it stopped when
     it is started again. Meanwhile why, history, queue and whatif answer from the store.
     """
-    from ganger.domain.admission.configuration.policy import gpu_resource_name_faults
+    from ganger.interpreting.admission.configuration.policy import gpu_resource_name_faults
 
     if faults := list(gpu_resource_name_faults(gpu_resources, "--gpu-resource")):
         raise click.UsageError("; ".join(map(str, faults)))

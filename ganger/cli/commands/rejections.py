@@ -11,7 +11,7 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
-from ganger.domain.findings.finding import Stage
+from ganger.interpreting.findings.finding import Stage
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery

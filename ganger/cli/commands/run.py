@@ -33,7 +33,7 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
 def _run_simulated_scheduler(
     settings: Settings, ending: Shutdown, *, until_settled: bool, virtual_time: bool
 ) -> None:
-    from ganger.domain.describing.queue_listing import list_queue
+    from ganger.interpreting.describing.queue_listing import list_queue
     from ganger.questions.open_cluster import open_for_writing
     from ganger.worker.clocks import SystemClock, VirtualClock
     from ganger.worker.cycle_worker import SERVER_LIMITS, VIRTUAL_TIME_LIMITS, Worker
@@ -104,8 +104,8 @@ def _print_attempts(events: Sequence[Event], event_at: Callable[[int], Event]) -
 
 
 def _failure_text(attempt: GroupAttempted, event_at: Callable[[int], Event]) -> str:
-    from ganger.domain.describing.event_summaries import describe_failure
     from ganger.history.history import require_attempt_payload
+    from ganger.interpreting.describing.event_summaries import describe_failure
 
     findings = attempt if attempt.same_as is None else require_attempt_payload(event_at(attempt.same_as))
     return describe_failure(findings, attempt.entity)

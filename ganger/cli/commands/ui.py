@@ -23,7 +23,7 @@ from ganger.questions.notes import print_logs_as_notes, print_note
 from ganger.questions.settings import DEFAULT_CLUSTER, ObservedCluster, Settings
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.jobs.job_kind import JobKind
+    from ganger.interpreting.workloads.jobs.job_kind import JobKind
     from ganger.record.recorder import Recorder
 
 
@@ -118,7 +118,7 @@ def _prepare_live_recorder(
 
     None if the user may not watch the Pods.
     """
-    from ganger.domain.workloads.read_scope import summarize_missing_rights
+    from ganger.interpreting.workloads.read_scope import summarize_missing_rights
     from ganger.questions.open_cluster import open_for_writing
     from ganger.record.recorder import Recorder
     from ganger.sources.api_server.client import ApiClient

@@ -20,13 +20,13 @@ from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPa
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.changes.items import Changes, SearchProgress
 from ganger.cli.errors import FromServer
-from ganger.domain.describing.difference import StateDifference
-from ganger.domain.describing.queue_listing import QueueListing
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import Timeline
+from ganger.interpreting.describing.difference import StateDifference
+from ganger.interpreting.describing.queue_listing import QueueListing
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import resolve_local_time_by_clock
 from ganger.questions.named_objects import Purpose, ResolvedName

@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 
 from ganger.cli.source.objects import ApiObject
-from ganger.domain.describing.kube_events import KubeEvent
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found_error
+from ganger.domain.kube.phrase import Ref
 from ganger.history.history import EntryPage
 from ganger.history.kube_events import as_core_v1_event, events_about_pod, recent_events
 from ganger.history.lookup.find import not_found_with_hint
 from ganger.history.times.present import present_time
+from ganger.interpreting.describing.kube_events import KubeEvent
 from ganger.questions.moments import parse_moment_option, resolve_local_time
 from ganger.questions.named_objects import Purpose, ResolvedName, resolve_name
 from ganger.questions.targets import NameQuery

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from ganger.cli.source.client import Client, Query, history_path
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import OBSERVER, decode_line
 from ganger.domain.log.events import Event

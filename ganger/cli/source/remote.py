@@ -8,9 +8,9 @@ from ganger.cli.source.client import Client, ObjectListResponse, kube_api_path
 from ganger.cli.source.objects import ApiObject, RequestResult
 from ganger.cli.source.remote_history import fetch_entry_page
 from ganger.cli.source.remote_names import resolve_name_on_server
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.quantities import to_milli, to_whole_units
 from ganger.domain.kube.resources import CPU
@@ -143,7 +143,9 @@ class RemoteObjectReader:
         path = kube_api_path(kind, place, name, manifest["apiVersion"])
         before = self._get_if_exists(path) if name else None
         if before is not None and kind in CLAIM_KINDS:
-            from ganger.domain.admission.admit import merge_controller_written_fields  # slow, seldom needed
+            from ganger.interpreting.admission.admit import (
+                merge_controller_written_fields,  # slow, seldom needed
+            )
 
             manifest = merge_controller_written_fields(manifest, before)
         after = self._client.request(

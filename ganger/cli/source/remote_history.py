@@ -8,7 +8,7 @@ from ganger.audit.story.items import StoryPage
 from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client, history_path
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.history import EntryPage
 from ganger.questions.history_question import LARGEST_PAGE, HistoryQuestion
 

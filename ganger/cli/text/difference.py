@@ -8,11 +8,11 @@ from rich.text import Text
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
-from ganger.domain.describing.difference import FieldChange, ObjectChange, QueueChange, StateDifference
-from ganger.domain.describing.figures import LogMoment
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun
+from ganger.interpreting.describing.difference import FieldChange, ObjectChange, QueueChange, StateDifference
+from ganger.interpreting.describing.figures import LogMoment
 
 _CHANGE_SIGNS: dict[str, Cell] = {
     "created": ("+", "green"),

@@ -9,8 +9,8 @@ from ganger.cli.console import PIPE, Screen
 from ganger.cli.source.flags import hint_command
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
-from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.interpreting.describing.figures import format_subject
 from ganger.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, queues_with_tree_depth
 from ganger.why.answer.detail_lines import HIDDEN_JOB
 

@@ -18,9 +18,9 @@ from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.csv_table import format_csv
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing_table
-from ganger.domain.findings.finding import Stage
 from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
+from ganger.interpreting.findings.finding import Stage
 
 _CSV_FIELDS: Final = ("position", "time", "namespace", "gang", "scheduler", "outcome", "reasons", "message")
 _EXPLAINED_CSV_FIELDS: Final = (

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from ganger.cli.console import STATUS_COLOURS
 from ganger.cli.source.flags import hint_command_at_same_moment
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
-from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage
-from ganger.domain.findings.shortage import Horizon
-from ganger.domain.findings.shown import ShownFinding, ShownWarning
 from ganger.domain.kube.wording import shorten_message
+from ganger.interpreting.findings.finding import Effect, Fix, Outlook, Stage
+from ganger.interpreting.findings.shortage import Horizon
+from ganger.interpreting.findings.shown import ShownFinding, ShownWarning
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
     agreement_text_by_quote,

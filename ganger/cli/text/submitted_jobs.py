@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from ganger.cli.text.lines import Cell, TextLines, join_truncated
 from ganger.cli.text.short_answer import remedy_lines
-from ganger.domain.findings.finding import Effect
-from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.wording import plural
+from ganger.interpreting.findings.finding import Effect
+from ganger.interpreting.findings.shown import ShownFinding
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.answer.explanation import HelpfulChange
 from ganger.why.answer.headline import distinct_remedies, rival_jobs_caveat

@@ -11,12 +11,12 @@ from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.submitted_jobs import add_submitted_jobs, group_by_answer, overall_verdict_text
 from ganger.cli.text.tables import add_table
-from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
+from ganger.interpreting.describing.figures import VerdictKind
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,

@@ -20,7 +20,10 @@ from ganger.cli.text.short_answer import (
 from ganger.cli.text.tables import add_table
 from ganger.cli.text.tree import add_group_tree_table, add_short_group_tree
 from ganger.cli.text.why_levels import add_node_overview, add_preemption_tables, add_topology_domain_tables
-from ganger.domain.describing.figures import (
+from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.domain.kube.wording import count_noun
+from ganger.interpreting.describing.figures import (
     Attempt,
     Eviction,
     Figures,
@@ -31,9 +34,6 @@ from ganger.domain.describing.figures import (
     VerdictKind,
     format_subject,
 )
-from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import count_noun
 from ganger.why.answer import detail_lines
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import (

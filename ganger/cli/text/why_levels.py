@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from ganger.cli.text.lines import LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
-from ganger.domain.describing.figures import (
+from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.interpreting.describing.figures import (
     AlikeNodes,
     EvictedUnit,
     NodeOverview,
@@ -14,7 +15,6 @@ from ganger.domain.describing.figures import (
     PreemptionCandidate,
     format_subject,
 )
-from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.why.answer.detail_lines import (
     describe_victim_fate,
     format_filter_verdict,

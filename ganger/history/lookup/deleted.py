@@ -6,15 +6,15 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.json import decode
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, ObjectGone, ObjectObserved, PodAdded, PodDeleted
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.lives.pod_life import LifeStage
 from ganger.history.followed_pods import decode_in_order, stages_after
 from ganger.history.lives import descendant_group_events
+from ganger.interpreting.workloads.lives.pod_life import LifeStage
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.alpha_groups import V1ALPHA1
 from ganger.domain.kube.kinds import (
     COMPOSITE_POD_GROUP,
@@ -15,6 +14,7 @@ from ganger.domain.kube.kinds import (
     Kind,
     not_found_error,
 )
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.state import State

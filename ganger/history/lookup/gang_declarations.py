@@ -11,16 +11,16 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.json import decode
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.events import ObjectGone, ObjectObserved, subject_of_read_object
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.declared_gangs import declared_gang_names
-from ganger.domain.workloads.jobs.owners import VOLCANO_JOB, OwnerMetadata
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
-from ganger.domain.workloads.lives.demand import PARSE_ERRORS
-from ganger.domain.workloads.undeclared_kinds import is_job_kind, job_kinds_in
+from ganger.interpreting.workloads.jobs.declared_gangs import declared_gang_names
+from ganger.interpreting.workloads.jobs.owners import VOLCANO_JOB, OwnerMetadata
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS, readers_in
+from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind, job_kinds_in
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 

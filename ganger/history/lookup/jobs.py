@@ -1,11 +1,15 @@
 """Lists the jobs of a State, and finds the job that owns a Pod or a group."""
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_index_for, pods_and_groups_in
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.ownership import (
+    namespaces_in,
+    ownership_index_for,
+    pods_and_groups_in,
+)
 from ganger.worker.cluster import Cluster
 
 

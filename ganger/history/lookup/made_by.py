@@ -7,9 +7,6 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import KIND_WORDS, OwnerMetadata, normalize_kind
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
 from ganger.history.lookup.find import (
     FoundObject,
@@ -17,6 +14,9 @@ from ganger.history.lookup.find import (
     found_in_namespaces_text,
     with_date_of_cut,
 )
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import KIND_WORDS, OwnerMetadata, normalize_kind
 from ganger.worker.cluster import Cluster
 
 

@@ -11,22 +11,10 @@ from typing import TypeAlias
 
 from ganger.advising.unread_kinds import describe_missing_rbac_rule, doubting_not_found, find_forbidden_kind
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.jobs.ownership import (
-    JobNode,
-    namespaces_in,
-    ownership_index_for,
-    pods_and_groups_in,
-)
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_kinds.objects import is_kind_read
-from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.lookup.deleted import MAX_DELETED
 from ganger.history.lookup.find import (
     MAX_CANDIDATES,
@@ -39,6 +27,18 @@ from ganger.history.lookup.find import (
 from ganger.history.lookup.jobs import top_level_job_of
 from ganger.history.lookup.made_by import find_gangs_and_pods_of_job, is_workload_kind, root_groups_or_pods_of
 from ganger.history.lookup.partial_names import find_by_partial_name
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import normalize_kind
+from ganger.interpreting.workloads.jobs.ownership import (
+    JobNode,
+    namespaces_in,
+    ownership_index_for,
+    pods_and_groups_in,
+)
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.objects import is_kind_read
+from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 

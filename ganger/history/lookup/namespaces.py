@@ -2,9 +2,9 @@
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD, POD_GROUP
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.ownership import namespaces_in
-from ganger.domain.workloads.read_scope import recorded_namespaces
-from ganger.domain.workloads.undeclared_kinds import job_kinds_in
+from ganger.interpreting.workloads.jobs.ownership import namespaces_in
+from ganger.interpreting.workloads.read_scope import recorded_namespaces
+from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 

@@ -6,15 +6,12 @@ from functools import cache
 from typing import Final, TypeVar
 
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_index_for
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
 from ganger.history.lookup.find import (
     MAX_CANDIDATES,
@@ -26,6 +23,9 @@ from ganger.history.lookup.find import (
     with_date_of_cut,
 )
 from ganger.history.lookup.made_by import deleted_gangs_and_lone_pods, root_groups_or_pods_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.jobs.ownership import namespaces_in, ownership_index_for
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of, visible_records_of
 

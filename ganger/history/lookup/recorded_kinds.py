@@ -3,8 +3,8 @@
 from functools import cache
 
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind, not_found_error
+from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.find import found_in_namespaces_text, logged_namespaces_of, with_date_of_cut
 from ganger.store.log import EventLog
 
@@ -21,10 +21,10 @@ def find_recorded_kind(text: str) -> Kind | None:
 @cache
 def _kinds_other_than_jobs() -> list[Kind]:
     # These load the readers of all jobs, which the history of a Pod or a node does not need.
-    from ganger.domain.workloads.jobs.job_kind import JOB_KIND
-    from ganger.domain.workloads.jobs.registry import READER_OF
-    from ganger.domain.workloads.read_kinds.published_policy import LEASE
-    from ganger.domain.workloads.registry import READ_KINDS
+    from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND
+    from ganger.interpreting.workloads.jobs.registry import READER_OF
+    from ganger.interpreting.workloads.read_kinds.published_policy import LEASE
+    from ganger.interpreting.workloads.registry import READ_KINDS
 
     return [each.kind for each in (*READ_KINDS, JOB_KIND, LEASE) if each.name not in READER_OF]
 

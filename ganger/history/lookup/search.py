@@ -5,7 +5,6 @@ from itertools import islice
 from typing import Final, Literal, NamedTuple
 
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import (
     COMPOSITE_POD_GROUP,
     KINDS,
@@ -16,14 +15,15 @@ from ganger.domain.kube.kinds import (
     find_kind,
     kind_named,
 )
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_index_for
 from ganger.history.lookup.find import FoundObject, ancestor_group_subjects
 from ganger.history.lookup.made_by import find_by_partial_owner_name, is_workload_kind
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import normalize_kind
+from ganger.interpreting.workloads.jobs.ownership import namespaces_in, ownership_index_for
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 

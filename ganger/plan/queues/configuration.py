@@ -11,10 +11,10 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.admission import faults
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU
-from ganger.domain.quota.tree import QuotaTree
+from ganger.interpreting.admission import faults
+from ganger.interpreting.quota.tree import QuotaTree
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.kueue_rules import validate_against_schema

@@ -10,10 +10,10 @@ from msgspec.structs import asdict, replace
 
 from ganger.domain.kube.taints import parse_int64
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.queues.kueue.workloads import build_pod_set
+from ganger.interpreting.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.queues.kueue.workloads import build_pod_set
 from ganger.plan.load import Load, LoadJob, LoadPods
 from ganger.plan.queues.objects import NO_NAMESPACE, quota_objects_over_time
 

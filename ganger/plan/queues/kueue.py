@@ -1,4 +1,4 @@
-"""Kueue in virtual time: Workloads come, get quota by the model in domain/quota/, and give it back.
+"""Kueue in virtual time: Workloads come, get quota by the model in interpreting/quota/, and give it back.
 
 A cycle takes no time, and cycles run until one changes nothing. All else is on a timer, by the `KueueDelays`.
 As in Kueue, a Workload that is evicted or has finished uses its quota a little longer, and is the first
@@ -18,11 +18,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.quota.backlog import QueueBacklog
-from ganger.domain.quota.bids import QuotaBid, compute_flavors_and_victims
-from ganger.domain.quota.cycles import MOST_EVICTIONS, QuotaContest
-from ganger.domain.quota.draft import QuotaDraft
-from ganger.domain.quota.objects import (
+from ganger.interpreting.quota.backlog import QueueBacklog
+from ganger.interpreting.quota.bids import QuotaBid, compute_flavors_and_victims
+from ganger.interpreting.quota.cycles import MOST_EVICTIONS, QuotaContest
+from ganger.interpreting.quota.draft import QuotaDraft
+from ganger.interpreting.quota.objects import (
     FlavorResource,
     KueueWorkload,
     QuotaNode,
@@ -30,8 +30,8 @@ from ganger.domain.quota.objects import (
     QuotaReservation,
     ResourceFlavor,
 )
-from ganger.domain.quota.stop_reasons import due_eviction_reason
-from ganger.domain.quota.tree import QuotaTree
+from ganger.interpreting.quota.stop_reasons import due_eviction_reason
+from ganger.interpreting.quota.tree import QuotaTree
 from ganger.plan.load import KueueDelays, Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.objects import cluster_queue_and_blockers

@@ -8,9 +8,9 @@ tuple has the allowed values, and a function gives the faults of a name. `object
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from ganger.domain.admission import faults, names
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.quantities import parse_quantity
+from ganger.interpreting.admission import faults, names
 
 _TYPE_NAMES: Final = {str: "a string", int: "a whole number", dict: "an object", list: "a list"}
 _NAME: Final = names.subdomain_errors

@@ -7,11 +7,11 @@ from typing import NamedTuple
 import msgspec
 
 from ganger.domain.kube.readable_amounts import format_amount
-from ganger.domain.quota.bids import compute_flavors_and_victims
-from ganger.domain.quota.draft import QuotaDraft
-from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.quota.stop_reasons import cluster_queue_stop_reasons, local_queue_stop_reasons
-from ganger.domain.quota.tree import QuotaTree
+from ganger.interpreting.quota.bids import compute_flavors_and_victims
+from ganger.interpreting.quota.draft import QuotaDraft
+from ganger.interpreting.quota.objects import KueueWorkload, QuotaObjects
+from ganger.interpreting.quota.stop_reasons import cluster_queue_stop_reasons, local_queue_stop_reasons
+from ganger.interpreting.quota.tree import QuotaTree
 from ganger.plan.load import Load
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.objects import cluster_queue_and_blockers, quota_objects_over_time

@@ -6,16 +6,16 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.quota.answers import QueueStop
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
-from ganger.domain.quota.stop_reasons import (
+from ganger.interpreting.quota.answers import QueueStop
+from ganger.interpreting.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
+from ganger.interpreting.quota.stop_reasons import (
     cluster_queue_of,
     cluster_queue_stop_reasons,
     local_queue_stop_reasons,
 )
-from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.queues.kueue import queues
+from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.queues.kueue import queues
 from ganger.plan.load import CannotPlan, Load
 
 NO_NAMESPACE: Final = ""

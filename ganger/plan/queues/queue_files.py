@@ -12,17 +12,17 @@ import msgspec
 import yaml
 from msgspec.structs import replace
 
-from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.go_types import to_plain_json
-from ganger.domain.admission.documents import Document, read_documents
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.quota.objects import QuotaObjects
-from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.queues.kueue import queues
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
+from ganger.interpreting.admission import faults
+from ganger.interpreting.admission.api_types.go_types import to_plain_json
+from ganger.interpreting.admission.documents import Document, read_documents
+from ganger.interpreting.quota.objects import QuotaObjects
+from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.queues.kueue import queues
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
 from ganger.plan.load import CannotPlan, KueueChange, Load
 from ganger.plan.queues.configuration import KueueConfiguration
 from ganger.plan.queues.jobs import QueuedJobs

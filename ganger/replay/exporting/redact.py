@@ -20,22 +20,22 @@ from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted,
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_replayed_by_default
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
-from ganger.domain.observing.read_redactor import ReadRedactor
-from ganger.domain.redaction.claims import (
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.state import State
+from ganger.interpreting.observing.read_redactor import ReadRedactor
+from ganger.interpreting.redaction.claims import (
     gpu_device_class_names,
     scheduler_generated_names,
     words_in_device_selectors,
 )
-from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
-from ganger.domain.redaction.rebuilt_state import (
+from ganger.interpreting.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
+from ganger.interpreting.redaction.rebuilt_state import (
     can_be_rebuilt,
     payloads_missing_from_record,
     rebuild_redacted_state,
 )
-from ganger.domain.redaction.redaction import Redactor, numerically_compared_keys, redact_messages
-from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
-from ganger.domain.state.state import State
+from ganger.interpreting.redaction.redaction import Redactor, numerically_compared_keys, redact_messages
 from ganger.replay.advice_replayer import AdviceReplayer
 from ganger.replay.decision_replayer import DecisionReplayer, decode_logged_attempt
 from ganger.simulate.simulate import ACTOR as TRACE

@@ -13,7 +13,6 @@ from typing import assert_never
 
 from msgspec import UNSET
 
-from ganger.domain.admission.check_stored import StoredManifestChecker
 from ganger.domain.errors import CorruptLog, Refused
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import LATEST
@@ -42,12 +41,13 @@ from ganger.domain.log.events import (
     subjects_of_event,
 )
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.observing.read_object_check import check_read_object
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import require_attempt_payload
+from ganger.interpreting.admission.check_stored import StoredManifestChecker
+from ganger.interpreting.observing.read_object_check import check_read_object
 from ganger.replay.decision_replayer import decode_logged_attempt
 from ganger.replay.exporting.log_window import attempt_positions_of_queue, explaining_attempt_position
 from ganger.replay.replay import ArchivedLog

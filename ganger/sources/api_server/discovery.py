@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.user_job_kinds import describe_kind_mismatch
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.user_job_kinds import describe_kind_mismatch
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 

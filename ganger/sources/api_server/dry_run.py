@@ -9,12 +9,12 @@ from urllib.parse import quote
 from msgspec import json
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
-from ganger.domain.workloads import kubectl_apply
-from ganger.domain.workloads.undeclared_kinds import matches_kind_word
-from ganger.domain.workloads.validation.served_apis import describe_dropped_field
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads import kubectl_apply
+from ganger.interpreting.workloads.undeclared_kinds import matches_kind_word
+from ganger.interpreting.workloads.validation.served_apis import describe_dropped_field
 from ganger.sources.api_server.client import ApiClient, Reply
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused

@@ -4,7 +4,7 @@ from http import HTTPStatus
 
 import msgspec
 
-from ganger.domain.observing.version_inference import parse_minor_version
+from ganger.interpreting.observing.version_inference import parse_minor_version
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 

@@ -11,9 +11,9 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from ganger.domain.admission.documents import read_documents
-from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
+from ganger.domain.kube.encodings import as_utf8
+from ganger.interpreting.admission.documents import read_documents
 from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed, NoKubeconfig
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 

@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.kinds import EVENT, Kind
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.read_kinds.autoscaler_status import (
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import (
     AUTOSCALER_STATUS,
     STATUS_NAME,
 )

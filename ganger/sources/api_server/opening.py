@@ -16,23 +16,23 @@ from ganger.domain.kube.kinds import NODE, POD, Kind, find_kind
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.events import KindListed
 from ganger.domain.log.observed_events import ReadScope
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, adapter_for_scheduler
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.needed_kinds import (
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind, adapter_for_scheduler
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.owners import normalize_kind
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.needed_kinds import (
     CLAIM_RESOURCES,
     kinds_needed_for_moment,
     listed_kind_name,
     needed_api_groups,
     optional_resources,
 )
-from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
-from ganger.domain.workloads.read_kinds.field_selection import as_json
-from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
-from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds, scope_of_rights
-from ganger.domain.workloads.undeclared_kinds import (
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
+from ganger.interpreting.workloads.read_kinds.field_selection import as_json
+from ganger.interpreting.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
+from ganger.interpreting.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds, scope_of_rights
+from ganger.interpreting.workloads.undeclared_kinds import (
     is_secret_or_config_map,
     matches_kind_word,
     owners_of,

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.needed_kinds import needed_api_groups, needed_kinds, optional_resources
-from ganger.domain.workloads.read_scope import describe_forbidden_kinds, scope_of_rights
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.needed_kinds import needed_api_groups, needed_kinds, optional_resources
+from ganger.interpreting.workloads.read_scope import describe_forbidden_kinds, scope_of_rights
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused

@@ -11,9 +11,9 @@ import msgspec
 from msgspec import Raw
 
 from ganger.domain.kube.kinds import POD
-from ganger.domain.observing.observer import PARSE_ERRORS, Change, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
-from ganger.domain.workloads.trimming.trimmed_objects import (
+from ganger.interpreting.observing.observer import PARSE_ERRORS, Change, Observation
+from ganger.interpreting.workloads.trimming.trimmed_objects import (
     NULL,
     LazyPod,
     TrimmedCondition,

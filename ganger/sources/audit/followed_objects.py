@@ -22,13 +22,13 @@ import msgspec
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, KINDS
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import Writers, path_step
-from ganger.domain.observing.event_slots import is_worth_storing, may_be_worth_storing
-from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.gang_systems.registry import ADAPTERS
-from ganger.domain.workloads.registry import READ_KINDS
-from ganger.domain.workloads.trimming.observed_manifests import decode_as
-from ganger.domain.workloads.trimming.trimmed_objects import (
+from ganger.interpreting.observing.event_slots import is_worth_storing, may_be_worth_storing
+from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
+from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
+from ganger.interpreting.workloads.registry import READ_KINDS
+from ganger.interpreting.workloads.trimming.observed_manifests import decode_as
+from ganger.interpreting.workloads.trimming.trimmed_objects import (
     Trimmed,
     TrimmedEvent,
     TrimmedNode,

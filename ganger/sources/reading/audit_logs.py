@@ -16,8 +16,8 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import KINDS, NODE, POD, Kind
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
 from ganger.sources.audit.entries import NO_OBJECT, AuditedRequest, parse_audit_entry
 from ganger.sources.audit.followed_objects import (
     FOREIGN_GANGS,

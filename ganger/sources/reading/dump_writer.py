@@ -11,22 +11,22 @@ import msgspec
 from ganger.domain.kube.kinds import NODE, PERSISTENT_VOLUME_CLAIM, POD, Kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.observed_events import ReadScope, UnreadableKind
-from ganger.domain.observing.event_slots import may_be_worth_storing
-from ganger.domain.observing.observer import PARSE_ERRORS, Observation
-from ganger.domain.observing.resized_pods import SizedPod
-from ganger.domain.observing.version_inference import VersionedObject
 from ganger.domain.state.stored_manifests import INFER_GANG
-from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_with
-from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
-from ganger.domain.workloads.read_kinds.field_selection import as_json, decode_exactly, select_fields
-from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_termination_messages
-from ganger.domain.workloads.read_kinds.pod_templates import template_fields
-from ganger.domain.workloads.reporters.disruptions import without_program_output
-from ganger.domain.workloads.trimming.claim_fields import CLAIM_FIELDS
-from ganger.domain.workloads.trimming.declaration import (
+from ganger.interpreting.observing.event_slots import may_be_worth_storing
+from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
+from ganger.interpreting.observing.resized_pods import SizedPod
+from ganger.interpreting.observing.version_inference import VersionedObject
+from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.jobs.registry import READER_OF, ReadersByKind, readers_with
+from ganger.interpreting.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
+from ganger.interpreting.workloads.read_kinds.field_selection import as_json, decode_exactly, select_fields
+from ganger.interpreting.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_termination_messages
+from ganger.interpreting.workloads.read_kinds.pod_templates import template_fields
+from ganger.interpreting.workloads.reporters.disruptions import without_program_output
+from ganger.interpreting.workloads.trimming.claim_fields import CLAIM_FIELDS
+from ganger.interpreting.workloads.trimming.declaration import (
     ADMISSION_GATES,
     STATUS_CONDITIONS,
     FieldContent,
@@ -36,13 +36,13 @@ from ganger.domain.workloads.trimming.declaration import (
     fields_of_struct,
     merged_fields,
 )
-from ganger.domain.workloads.trimming.observed_manifests import (
+from ganger.interpreting.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
     WHOLE_FIELDS,
     best_effort_object_key,
     decode_as,
 )
-from ganger.domain.workloads.trimming.trimmed_objects import (
+from ganger.interpreting.workloads.trimming.trimmed_objects import (
     RETAINED_ANNOTATIONS,
     TrimmedCondition,
     TrimmedEvent,
@@ -50,8 +50,8 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedNode,
     TrimmedPod,
 )
-from ganger.domain.workloads.undeclared_kinds import undeclared_job_kind
-from ganger.domain.workloads.user_job_kinds import job_kind_to_manifest
+from ganger.interpreting.workloads.undeclared_kinds import undeclared_job_kind
+from ganger.interpreting.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.sources.reading.observation_source import ObservationSource
 from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, Final, Literal
 import msgspec
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.observing.observer import Change, Observation
+from ganger.interpreting.observing.observer import Change, Observation
 from ganger.sources.audit.entries import is_audit_log
 from ganger.sources.reading.listed_objects import parse_name_and_times_only
 from ganger.sources.reading.object_lists import object_list_source

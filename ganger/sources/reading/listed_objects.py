@@ -14,8 +14,8 @@ from ganger.domain.kube.kinds import (
     PRIORITY_CLASS,
     STORAGE_CLASS,
 )
-from ganger.domain.workloads.registry import READ_KINDS
-from ganger.domain.workloads.trimming.trimmed_objects import to_plain_json
+from ganger.interpreting.workloads.registry import READ_KINDS
+from ganger.interpreting.workloads.trimming.trimmed_objects import to_plain_json
 from ganger.sources.saved.limits import MOST_OF_OBJECT
 from ganger.sources.saved.objects import SavedObject
 

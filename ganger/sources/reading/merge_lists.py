@@ -6,11 +6,11 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
 from ganger.domain.log.observed_events import FULL_SCOPE
-from ganger.domain.workloads.needed_kinds import kind_read_order
-from ganger.domain.workloads.trimming.trimmed_objects import Source
+from ganger.interpreting.admission.priority import SYSTEM_CLASSES
+from ganger.interpreting.workloads.needed_kinds import kind_read_order
+from ganger.interpreting.workloads.trimming.trimmed_objects import Source
 from ganger.sources.reading.observation_source import BadSource, ObservationSource, TimedObservation
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 

@@ -11,18 +11,18 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.log.events import KindListed
 from ganger.domain.log.upcasters import stated_scope
-from ganger.domain.observing.observer import Observation
 from ganger.domain.state.labelled_manifests import groups_implied_by_pods
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
-from ganger.domain.workloads.read_kinds.autoscaler_status import is_status_subject
-from ganger.domain.workloads.undeclared_kinds import (
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.needed_kinds import is_needed_kind, is_read_only_kind
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import is_status_subject
+from ganger.interpreting.workloads.undeclared_kinds import (
     ObjectName,
     matches_kind_word,
     select_job_parts,
     undeclared_job_kind,
 )
-from ganger.domain.workloads.user_job_kinds import describe_kind_mismatch
+from ganger.interpreting.workloads.user_job_kinds import describe_kind_mismatch
 from ganger.sources.reading.listed_objects import ListedObject, expand_into_objects, with_default_namespace
 from ganger.sources.reading.observation_source import (
     BadSource,

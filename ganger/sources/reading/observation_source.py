@@ -12,11 +12,11 @@ from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.needed_kinds import is_needed_kind
-from ganger.domain.workloads.read_kinds.autoscaler_status import is_status_subject
-from ganger.domain.workloads.user_job_kinds import (
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.needed_kinds import is_needed_kind
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import is_status_subject
+from ganger.interpreting.workloads.user_job_kinds import (
     is_job_kind_manifest,
     parse_job_kinds,
 )

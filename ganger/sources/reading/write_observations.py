@@ -14,16 +14,16 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
-from ganger.domain.observing.observed_writers import find_writers
-from ganger.domain.observing.observer import Observer
-from ganger.domain.observing.version_inference import VersionInference
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.needed_kinds import kind_read_order
-from ganger.domain.workloads.read_scope import scope_of
-from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
-from ganger.domain.workloads.user_job_kinds import job_kind_events
+from ganger.interpreting.observing.observed_writers import find_writers
+from ganger.interpreting.observing.observer import Observer
+from ganger.interpreting.observing.version_inference import VersionInference
+from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.needed_kinds import kind_read_order
+from ganger.interpreting.workloads.read_scope import scope_of
+from ganger.interpreting.workloads.trimming.trimmed_objects import decode_without_nulls
+from ganger.interpreting.workloads.user_job_kinds import job_kind_events
 from ganger.sources.reading.merge_lists import check_any_pod_on_listed_node, merge_object_lists
 from ganger.sources.reading.observation_source import ObservationSource, TimedObservation
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages

@@ -12,8 +12,8 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, POD, RESOURCE_CL
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.log.observed_events import ReadScope
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.read_kinds.field_selection import as_json
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.read_kinds.field_selection import as_json
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 from ganger.sources.saved.objects import parse_documents
 from ganger.sources.saved.parts import TextPart

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.domain.workloads.read_scope import describe_kubectl_refusal
-from ganger.domain.workloads.registry import READ_KINDS
+from ganger.interpreting.workloads.read_scope import describe_kubectl_refusal
+from ganger.interpreting.workloads.registry import READ_KINDS
 from ganger.sources.saved.mapped_text import Text
 
 MESSAGE_PATTERN: Final = (

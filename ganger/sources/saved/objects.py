@@ -124,7 +124,7 @@ def _api_version_and_kind_of_items(frame: bytes, of_array: dict[str, Any]) -> di
 
 def parse_documents(text: bytes, source: str, part: TextPart) -> list[dict[str, Any]]:
     """Parse the objects in `text`. Raises BadRequest with the line in the file, counted from `part`."""
-    from ganger.domain.admission.documents import read_documents  # it loads yaml
+    from ganger.interpreting.admission.documents import read_documents  # it loads yaml
 
     try:
         parsable = text.replace(MASK.encode(), _MASK_AS_WORD.encode())

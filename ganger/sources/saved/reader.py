@@ -17,10 +17,10 @@ from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope, UnreadableKind
-from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.needed_kinds import BUILT_IN
-from ganger.domain.workloads.read_kinds.autoscaler_status import (
+from ganger.interpreting.workloads.jobs.owners import normalize_kind
+from ganger.interpreting.workloads.jobs.registry import READERS
+from ganger.interpreting.workloads.needed_kinds import BUILT_IN
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import (
     AUTOSCALER_STATUS,
     STATUS_NAME,
 )

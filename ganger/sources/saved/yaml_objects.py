@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest
+from ganger.interpreting.admission.documents import read_documents
 from ganger.sources.saved.limits import ReadBudget
 from ganger.sources.saved.mapped_text import Text
 from ganger.sources.saved.objects import (

@@ -4,9 +4,9 @@ from copy import copy
 
 from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
-from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.history.followed_pods import pod_subjects_in
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.lives.pod_life import PodLife
 
 
 class ForkLives:

@@ -9,8 +9,8 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
-from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.history.timeline import ResourceInTime, resource_amounts_in
+from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart

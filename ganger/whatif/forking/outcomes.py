@@ -8,8 +8,6 @@ from msgspec import UNSET, UnsetType
 
 from ganger.advising.unmodelled_reasons import unmodelled_reasons_for_pods
 from ganger.advising.unread_kinds import unread_kinds_needed_by
-from ganger.domain.describing.advice import advice_on_entity
-from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (
     AGREES,
@@ -23,8 +21,10 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.history.recent_versions import is_dump
+from ganger.interpreting.describing.advice import advice_on_entity
+from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
 from ganger.why.explaining.explain import explain

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 
 
 class ReadObjectReplayer:

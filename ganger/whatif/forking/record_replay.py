@@ -12,16 +12,16 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import OBSERVER, canonical_json
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
-from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.history.followed_pods import UNREAD_TYPES
+from ganger.interpreting.admission.groups import PROTECTION_FINALIZER
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.store.log import EventLog
 from ganger.whatif.forking.read_object_replay import ReadObjectReplayer
 from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_update

@@ -9,7 +9,7 @@ import msgspec
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE
 from ganger.worker.cluster import Cluster
 
 

@@ -6,13 +6,13 @@ from typing import Final
 from msgspec import UNSET
 
 from ganger.advising.not_judged import QUOTA
-from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
-from ganger.domain.findings.codes import Code, Trait, codes_with
-from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import join_phrases
+from ganger.domain.kube.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary, summarize_wait
+from ganger.interpreting.describing.figures import LogMoment, ObjectRef, VerdictKind
+from ganger.interpreting.findings.codes import Code, Trait, codes_with
+from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.quota.answers import Admission
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, VerdictComparison
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.present_wait import present_wait_of

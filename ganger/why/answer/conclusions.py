@@ -7,7 +7,10 @@ from typing import TypeVar
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import (
+from ganger.domain.kube.phrase import Audience, Phrase, join_phrases
+from ganger.domain.kube.wording import HIDDEN
+from ganger.history.wait import WaitSummary
+from ganger.interpreting.describing.figures import (
     Attempt,
     EvictedUnit,
     Gate,
@@ -18,19 +21,16 @@ from ganger.domain.describing.figures import (
     Quorum,
     VerdictKind,
 )
-from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
-from ganger.domain.findings.repeats import mark_repeats
-from ganger.domain.findings.shown import (
+from ganger.interpreting.findings.changes import Blame
+from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
+from ganger.interpreting.findings.repeats import mark_repeats
+from ganger.interpreting.findings.shown import (
     JobCounts,
     ShownAdmission,
     render_finding,
     render_warnings,
 )
-from ganger.domain.kube.wording import HIDDEN
-from ganger.domain.quota.answers import Admission
-from ganger.history.wait import WaitSummary
+from ganger.interpreting.quota.answers import Admission
 from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
 from ganger.why.answer.headline import with_headline
 from ganger.why.answer.shown_changes import render_changes

@@ -3,7 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.describing.figures import (
+from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.domain.kube.wording import by_count, count_noun
+from ganger.domain.state.objects import POD_GROUP
+from ganger.interpreting.describing.figures import (
     Attempt,
     EvictedUnit,
     FreeRange,
@@ -16,9 +19,6 @@ from ganger.domain.describing.figures import (
     Shape,
     TreeNode,
 )
-from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.state.objects import POD_GROUP
 from ganger.why.answer.explanation import Explanation
 
 LEAN: Final = "with siblings: lean (each group gets its minimum before any group gets more)"

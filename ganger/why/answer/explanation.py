@@ -4,7 +4,8 @@ from typing import Any, Optional
 
 from msgspec import UNSET, UnsetType, field
 
-from ganger.domain.describing.figures import (
+from ganger.domain.kube.version_rules import ClusterVersion, Evidence
+from ganger.interpreting.describing.figures import (
     Attempt,
     Capacity,
     Cause,
@@ -26,12 +27,17 @@ from ganger.domain.describing.figures import (
     TreeNode,
     VerdictKind,
 )
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Loss, Outlook
-from ganger.domain.findings.remedy_kinds import Fix
-from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownQuote, ShownWarning
-from ganger.domain.findings.stops import StopCause
-from ganger.domain.kube.version_rules import ClusterVersion, Evidence
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Loss, Outlook
+from ganger.interpreting.findings.remedy_kinds import Fix
+from ganger.interpreting.findings.shown import (
+    JobCounts,
+    ShownAdmission,
+    ShownFinding,
+    ShownQuote,
+    ShownWarning,
+)
+from ganger.interpreting.findings.stops import StopCause
 
 LEVELS = (0, 1, 2, 3)
 """Levels of detail. 0: verdict and summary. 1: quorum, reasons by shape, the tree. 2: nodes grouped by

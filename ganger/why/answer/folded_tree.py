@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import TreeNode
 from ganger.domain.kube.wording import by_count
+from ganger.interpreting.describing.figures import TreeNode
 from ganger.why.answer.detail_lines import needed_members_text
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import findings_to_show

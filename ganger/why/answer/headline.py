@@ -7,14 +7,14 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import VerdictKind
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
-from ganger.domain.findings.stops import StopCause
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
-from ganger.domain.workloads.read_kinds.events import is_eviction_event
+from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Effect, Outlook, Stage, Topic
+from ganger.interpreting.findings.shown import ShownFinding, ShownQuote, ShownWarning
+from ganger.interpreting.findings.stops import StopCause
+from ganger.interpreting.workloads.read_kinds.events import is_eviction_event
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange, ShownStop
 
 _LABELS: Final = {

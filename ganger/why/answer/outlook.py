@@ -5,14 +5,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Stage
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.findings.repeats import with_repeats
-from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Outlook, Stage
+from ganger.interpreting.findings.quota_shortage import QuotaShortage
+from ganger.interpreting.findings.repeats import with_repeats
+from ganger.interpreting.findings.shortage import Horizon, NodeShortage
 from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.answer.turn import WAITS_ITS_TURN, with_turn
 from ganger.why.case.case import Case

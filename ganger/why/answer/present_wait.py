@@ -4,15 +4,15 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from ganger.domain.describing.contention import pod_start_time, wait_start_time
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Outlook, Stage
 from ganger.domain.kube.times import LATEST, parse_rfc3339
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.reader import is_active
 from ganger.history.recent_versions import is_dump
 from ganger.history.stops import life_of_job
 from ganger.history.wait import with_wait_of_declaring_job
+from ganger.interpreting.describing.contention import pod_start_time, wait_start_time
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Outlook, Stage
+from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import is_cron_job

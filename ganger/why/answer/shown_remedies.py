@@ -4,15 +4,15 @@ from collections.abc import Iterable
 
 from msgspec import UNSET
 
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.harm import harm_of
-from ganger.domain.findings.phrase import Audience, Ref, join_first_few, refs_in
-from ganger.domain.findings.remedy_kinds import Harm
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Audience, Ref, join_first_few, refs_in
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus, gpu_noun
 from ganger.history.wait import MAX_LISTED_JOBS
+from ganger.interpreting.findings.edits import DeleteObject
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.findings.harm import harm_of
+from ganger.interpreting.findings.remedy_kinds import Harm
 from ganger.why.answer.explanation import HelpfulChange
 
 

@@ -5,13 +5,13 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.describing.stop_words import count_by_cause, describe_stop, describe_stop_counts
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Audience
-from ganger.domain.findings.shown import render_quote
-from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopCause
+from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.interpreting.describing.stop_words import count_by_cause, describe_stop, describe_stop_counts
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
+from ganger.interpreting.findings.shown import render_quote
+from ganger.interpreting.findings.stops import FAILURES, JobStops, Stop, StopCause
 from ganger.why.answer.explanation import ShownStop, StopSummary
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case

@@ -7,18 +7,18 @@ from msgspec import structs
 
 from ganger.advising.not_judged import describe_unmodelled_factor
 from ganger.advising.unmodelled_reasons import classify_reason
-from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
-from ganger.domain.describing.next_try import describe_min_count_shortfall
-from ganger.domain.describing.stop_words import describe_last_eviction
-from ganger.domain.findings.codes import Code, Trait, codes_with
-from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.read_scope import forbidden_resources
-from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.history.stops import stops_of_job
+from ganger.interpreting.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
+from ganger.interpreting.describing.next_try import describe_min_count_shortfall
+from ganger.interpreting.describing.stop_words import describe_last_eviction
+from ganger.interpreting.findings.codes import Code, Trait, codes_with
+from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.workloads.read_scope import forbidden_resources
+from ganger.interpreting.workloads.trimming.verdicts import GATED
 from ganger.why.answer.conclusions import SchedulingStatus
 from ganger.why.answer.explanation import SchedulerVerdict
 from ganger.why.case.absent_members import gang_shortfall
@@ -149,7 +149,7 @@ def _not_admitted_status(
 
 
 def _not_admitted_cause(case: Case, unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
-    from ganger.domain.workloads.gang_systems.missing_quota import parse_missing_quota
+    from ganger.interpreting.workloads.gang_systems.missing_quota import parse_missing_quota
     from ganger.why.case.room_once_admitted import dry_run_once_admitted
 
     path = (unit.analysis.group or unit.analysis.object.subject,)
@@ -232,8 +232,8 @@ def _same_name_group_notes(unit: SchedulingUnit) -> Iterator[Phrase]:
     """Yield a note for each other system that has a group with the same name."""
     if unit.state.observed is None or not isinstance(unit.record, Group):
         return
-    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
-    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+    from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
+    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 
     for adapter in ADAPTERS:
         key = suffixed_gang_key(unit.record.key, adapter.system)

@@ -5,17 +5,17 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.ages import format_duration, format_duration_ceil
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.attempts import count_failed_attempts
 from ganger.history.preemptors import preemptors_in
 from ganger.history.wait import WaitSummary, summarize_wait
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import latest_end_of

@@ -9,17 +9,17 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.field_changes import changed_fields
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.changes import Action, Change
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.wanted_pods import SUMMARY
-from ganger.domain.workloads.jobs.lasting_kinds import DAEMON_SET
-from ganger.domain.workloads.jobs.registry import READERS, readers_in
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
+from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.findings.changes import Action, Change
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.jobs.lasting_kinds import DAEMON_SET
+from ganger.interpreting.workloads.jobs.registry import READERS, readers_in
 from ganger.why.blame.larger_pods import Resize, differ_from_templates, enlargements_of, template_resizes
 from ganger.why.blame.rollouts import rollouts_of, template_edits
 from ganger.why.blame.service_pods import OLD, DatedPod, Moment, dated_pods

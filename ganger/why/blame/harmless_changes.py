@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from ganger.domain.findings.changes import Action, Change
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import top_level_job_of
+from ganger.interpreting.findings.changes import Action, Change
 from ganger.why.blame.larger_pods import request_of
 from ganger.why.blame.last_run import start_of_last_equal_run
 from ganger.why.blame.past_runs import RunStart

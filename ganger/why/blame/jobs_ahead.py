@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from msgspec import json, structs
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.why.blame.new_submission import case_submitted_anew
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -46,8 +46,8 @@ def place_among_equals(case: Case) -> Place:
     """Return the place of a waiting job. A job without known equals has a line of its own."""
     queued = queued_workload(case)
     if queued is not None and not (queued.has_reservation or queued.admission.stops):
-        from ganger.domain.quota.order import queue_sort_key
-        from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+        from ganger.interpreting.quota.order import queue_sort_key
+        from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
 
         own = queued.workload
         stored = kueue_reading(case.state).stored.get(own.key)
@@ -84,7 +84,7 @@ def case_after_jobs_ahead(present: Case, cause: Finding, undone: Case, budget: S
 
 def _jobs_admitted_before(real: "QueuedWorkload", undone: "QueuedWorkload") -> list[Ref] | None:
     """Return the jobs that Kueue admits before this job; None if it does not admit this job."""
-    from ganger.domain.quota.cycles import run_until_settled
+    from ganger.interpreting.quota.cycles import run_until_settled
 
     old = real.workload
     own = structs.replace(undone.workload, created_us=old.created_us, requeued_us=old.requeued_us)
@@ -104,7 +104,7 @@ def _jobs_admitted_before(real: "QueuedWorkload", undone: "QueuedWorkload") -> l
 
 def _waiting_in_same_class(real: "QueuedWorkload") -> list[str]:
     """Return the Workloads that would have got the job's other priority, too."""
-    from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+    from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
 
     stored = kueue_reading(real.case.state).stored
     if (own := stored.get(real.workload.key)) is None:

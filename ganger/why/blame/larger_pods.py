@@ -12,18 +12,18 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.api_types.meta import generated_prefix
-from ganger.domain.creation.containers import CONTAINER_FIELDS
-from ganger.domain.creation.defaults import with_pod_defaults
-from ganger.domain.describing.field_changes import changed_fields
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.changes import Action, Change, FieldChange
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import effective_requests, to_quantity
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.history.recent_versions import Version
+from ganger.interpreting.admission.api_types.meta import generated_prefix
+from ganger.interpreting.creation.containers import CONTAINER_FIELDS
+from ganger.interpreting.creation.defaults import with_pod_defaults
+from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.findings.changes import Action, Change, FieldChange
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.jobs.reader import JobReader
 from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.blame.service_pods import KINDS_WITH_ONE_ROLE, OLD, WATCH_LAG_US, DatedPod, Moment
 from ganger.why.case.case import SCHEDULED_KINDS

@@ -14,10 +14,16 @@ from typing import Any, Final, NamedTuple
 from msgspec import structs
 
 from ganger.advising.scheduler_verdicts import is_declared_by_labels
-from ganger.domain.describing.field_changes import undo_field, value_at
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.changes import Action, Change, FieldChange
-from ganger.domain.findings.edits import (
+from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
+from ganger.domain.log.events import Event
+from ganger.domain.state.gating import parse_gang_minimum
+from ganger.domain.state.objects import Group, Pod
+from ganger.history.recent_versions import WEEK_US
+from ganger.interpreting.describing.field_changes import undo_field, value_at
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.findings.changes import Action, Change, FieldChange
+from ganger.interpreting.findings.edits import (
     ChangeObject,
     DeleteObject,
     Edit,
@@ -25,17 +31,11 @@ from ganger.domain.findings.edits import (
     RecreateObjects,
     SubmitAgain,
 )
-from ganger.domain.findings.finding import Outlook
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.domain.log.events import Event
-from ganger.domain.state.gating import parse_gang_minimum
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.reader import JobFacts, JobPart, JobReader
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.lives.pod_life import PodLife
-from ganger.history.recent_versions import WEEK_US
+from ganger.interpreting.findings.finding import Outlook
+from ganger.interpreting.workloads.jobs.reader import JobFacts, JobPart, JobReader
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.store.log import MAX_POSITION
 from ganger.why.blame.past_runs import (
     MAX_EVENTS,

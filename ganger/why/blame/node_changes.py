@@ -12,8 +12,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Action, Change
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.resources import PODS, to_quantity
 from ganger.domain.kube.taints import (
@@ -30,8 +28,10 @@ from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.stored_manifests import parse_time_or
-from ganger.domain.workloads.controllers.node_pools import POOL_LABEL
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.interpreting.findings.changes import Action, Change
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.controllers.node_pools import POOL_LABEL
+from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.why.blame.undoing import changes_by_object, current_manifests, manifest_without
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods

@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.operations import is_note
-from ganger.domain.findings.changes import Action, Blame, Change
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.describing.operations import is_note
+from ganger.interpreting.findings.changes import Action, Blame, Change
 from ganger.why.blame.operations import lasting_changes
 from ganger.why.case.case import Case
 from ganger.why.explaining.bad_conditions import bad_conditions_by_node

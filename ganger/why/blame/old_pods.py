@@ -4,10 +4,10 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 
-from ganger.domain.describing.field_changes import undo_field
-from ganger.domain.findings.changes import Action, Change, FieldChange
-from ganger.domain.findings.edits import Manifest, RestorePod
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.field_changes import undo_field
+from ganger.interpreting.findings.changes import Action, Change, FieldChange
+from ganger.interpreting.findings.edits import Manifest, RestorePod
 
 
 def rollouts_among(changes: Iterable[Change]) -> list[Change]:

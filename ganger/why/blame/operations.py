@@ -6,17 +6,17 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.operations import LONGEST_US, OutageStage, join_changes, outage_stage
-from ganger.domain.findings.changes import Action, Blame, Change, Operation
-from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodDeleted, PodUpdated
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.domain.workloads.stops.signs import signs_in
 from ganger.history.followed_pods import decode_in_order, read_events_of
 from ganger.history.lasting_changes import LoggedChanges, limits_of, read_changes
 from ganger.history.recent_versions import WEEK_US, RecentVersions, is_dump
+from ganger.interpreting.describing.operations import LONGEST_US, OutageStage, join_changes, outage_stage
+from ganger.interpreting.findings.changes import Action, Blame, Change, Operation
+from ganger.interpreting.findings.stops import StopCause
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.interpreting.workloads.stops.signs import signs_in
 from ganger.why.blame.grown_services import growths_of_services
 from ganger.why.case.case import Case
 

@@ -7,21 +7,21 @@ from typing import Any, Final, NamedTuple
 from msgspec.json import decode
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Change
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_group
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
-from ganger.domain.workloads.lives.demand import DatedDemand
-from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
-from ganger.domain.workloads.lives.runs import Activity, job_life
-from ganger.domain.workloads.reporters.kubelet import LONG_RUN_US
 from ganger.history.followed_pods import decode_in_order, follow_pods, read_events_of
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import log_subject_of_job
+from ganger.interpreting.findings.changes import Change
+from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader
+from ganger.interpreting.workloads.lives.demand import DatedDemand
+from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
+from ganger.interpreting.workloads.lives.runs import Activity, job_life
+from ganger.interpreting.workloads.reporters.kubelet import LONG_RUN_US
 from ganger.store.log import MAX_POSITION
 from ganger.why.blame.written_fields import written_differences
 from ganger.why.case.case import Case

@@ -3,8 +3,8 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.findings.changes import Action, Change, FieldChange, FieldPath, ListItem
 from ganger.domain.kube.kinds import POD
+from ganger.interpreting.findings.changes import Action, Change, FieldChange, FieldPath, ListItem
 from ganger.why.case.case import Case
 
 

@@ -9,13 +9,13 @@ from functools import partial
 
 from msgspec import structs
 
-from ganger.domain.describing.operations import is_note
-from ganger.domain.findings.changes import Action, Blame, BlamedHarm, Change
-from ganger.domain.findings.stops import SLOW_END_US, Stop, StopCause
-from ganger.domain.workloads.kind_traits import traits_of
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.history.preemptors import nominated_preemptor
 from ganger.history.recent_versions import WEEK_US
+from ganger.interpreting.describing.operations import is_note
+from ganger.interpreting.findings.changes import Action, Blame, BlamedHarm, Change
+from ganger.interpreting.findings.stops import SLOW_END_US, Stop, StopCause
+from ganger.interpreting.workloads.kind_traits import traits_of
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.why.blame.operations import changes_made_since
 from ganger.why.blame.stopping_changes import was_in_effect
 from ganger.why.case.case import NO_JOB, Case

@@ -9,12 +9,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
-from ganger.domain.describing.recoveries import PAUSE_US
-from ganger.domain.findings.changes import Blame, Change
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import Stop, StopCause
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.scheduling.decision import Decision
 from ganger.history.stops import view_of_run
+from ganger.interpreting.describing.recoveries import PAUSE_US
+from ganger.interpreting.findings.changes import Blame, Change
+from ganger.interpreting.findings.stops import Stop, StopCause
 from ganger.why.blame.operations import changes_lasting_since
 from ganger.why.blame.undo_search import Judge, Outcome, may_concern, search_changes
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case

@@ -4,19 +4,19 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from ganger.domain.findings.changes import Action, Change, FieldChange, ListItem
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Stage
-from ganger.domain.workloads.creation.refusals import parse_creation_refusal
-from ganger.domain.workloads.read_kinds.kueue import ADMISSION_CHECK, CLUSTER_QUEUE
-from ganger.domain.workloads.read_kinds.policies import (
+from ganger.history.lives import log_subject_of_job
+from ganger.interpreting.findings.changes import Action, Change, FieldChange, ListItem
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
+from ganger.interpreting.workloads.read_kinds.kueue import ADMISSION_CHECK, CLUSTER_QUEUE
+from ganger.interpreting.workloads.read_kinds.policies import (
     ADMISSION_POLICY,
     ADMISSION_POLICY_BINDING,
     WEBHOOK_CONFIGURATIONS,
 )
-from ganger.domain.workloads.reporters.disruptions import may_precede_admission
-from ganger.domain.workloads.trimming.declaration import ReadKind
-from ganger.history.lives import log_subject_of_job
+from ganger.interpreting.workloads.reporters.disruptions import may_precede_admission
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.retries import deactivation_time

@@ -9,17 +9,17 @@ from collections.abc import Container, Hashable, Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.field_changes import changed_fields
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.changes import Action, Change, FieldChange
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.lasting_kinds import DAEMON_SET
-from ganger.domain.workloads.jobs.owners import REVISION_HASH, TEMPLATE_HASH
 from ganger.history.recent_versions import Version
+from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.findings.changes import Action, Change, FieldChange
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.jobs.lasting_kinds import DAEMON_SET
+from ganger.interpreting.workloads.jobs.owners import REVISION_HASH, TEMPLATE_HASH
 from ganger.why.blame.service_pods import KINDS_WITH_ONE_ROLE, OLD, WATCH_LAG_US, DatedPod, Moment
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.worker.object_views import manifest_in

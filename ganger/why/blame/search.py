@@ -5,10 +5,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Finding, Outlook, Stage
-from ganger.domain.findings.stops import PREEMPTIONS
 from ganger.history.recent_versions import is_dump
+from ganger.interpreting.findings.changes import Blame
+from ganger.interpreting.findings.finding import Finding, Outlook, Stage
+from ganger.interpreting.findings.stops import PREEMPTIONS
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.checks.runner import findings_of

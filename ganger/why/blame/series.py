@@ -3,10 +3,14 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-from ganger.domain.admission.api_types.meta import MAX_GENERATED_PREFIX, generated_prefix, is_generated_suffix
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.redaction.pseudonyms import is_like_pseudonym
+from ganger.domain.kube.phrase import Ref
 from ganger.history.lives import log_subject_of_job
+from ganger.interpreting.admission.api_types.meta import (
+    MAX_GENERATED_PREFIX,
+    generated_prefix,
+    is_generated_suffix,
+)
+from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
 from ganger.why.case.case import Case
 
 MAX_RUNS: Final = 50

@@ -7,16 +7,16 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import UNSET
 
-from ganger.domain.admission.api_types.meta import MAX_GENERATED_PREFIX
-from ganger.domain.describing.writers import writer_of
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, PodAdded, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.history.followed_pods import decode_in_order, follow_pods
 from ganger.history.recent_versions import RecentVersions
+from ganger.interpreting.admission.api_types.meta import MAX_GENERATED_PREFIX
+from ganger.interpreting.describing.writers import writer_of
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.worker.object_views import manifest_in
 

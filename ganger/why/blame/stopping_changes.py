@@ -7,12 +7,12 @@ it is in time, since the log does not show who has evicted or deleted a Pod.
 
 from typing import Final
 
-from ganger.domain.describing.operations import OutageStage, outage_stage
-from ganger.domain.findings.changes import Action, Change, ListItem
-from ganger.domain.findings.stops import POD_LIMITS, SLOW_END_US, Stop, StopCause, StopDetail
 from ganger.domain.kube import kinds
 from ganger.domain.kube.taints import NO_EXECUTE
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.describing.operations import OutageStage, outage_stage
+from ganger.interpreting.findings.changes import Action, Change, ListItem
+from ganger.interpreting.findings.stops import POD_LIMITS, SLOW_END_US, Stop, StopCause, StopDetail
 
 WATCH_SKEW_US: Final = 5 * SECOND
 

@@ -9,8 +9,8 @@ from functools import partial
 
 from msgspec import structs
 
-from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Finding
+from ganger.interpreting.findings.changes import Blame
+from ganger.interpreting.findings.finding import Finding
 from ganger.why.blame.harmless_changes import follow_deactivation, has_started_despite
 from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
 from ganger.why.blame.operations import lasting_changes

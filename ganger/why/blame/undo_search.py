@@ -28,14 +28,14 @@ from typing import Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.operations import join_changes
-from ganger.domain.describing.recoveries import without_dips
-from ganger.domain.findings.changes import Action, Blame, Change
-from ganger.domain.findings.codes import Trait
-from ganger.domain.findings.finding import Finding, Outlook, Stage
-from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.workloads.kind_traits import traits_of
 from ganger.history.lasting_changes import namespace_concerned_by
+from ganger.interpreting.describing.operations import join_changes
+from ganger.interpreting.describing.recoveries import without_dips
+from ganger.interpreting.findings.changes import Action, Blame, Change
+from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.finding import Finding, Outlook, Stage
+from ganger.interpreting.findings.quota_shortage import QuotaShortage
+from ganger.interpreting.workloads.kind_traits import traits_of
 from ganger.why.blame.new_submission import case_submitted_anew
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
 from ganger.why.blame.node_circumstances import with_circumstances

@@ -6,17 +6,17 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.describing.field_changes import undo_field
-from ganger.domain.describing.operations import is_deletion_mark
 from ganger.domain.errors import Refused
-from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
-from ganger.domain.findings.edits import Configure, Manifest, ShrinkPod
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, Payload
 from ganger.domain.log.observed_events import ObjectGone, ObjectObserved
+from ganger.interpreting.admission.configuration.write import dump_configuration
+from ganger.interpreting.describing.field_changes import undo_field
+from ganger.interpreting.describing.operations import is_deletion_mark
+from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
+from ganger.interpreting.findings.edits import Configure, Manifest, ShrinkPod
 from ganger.why.blame.last_run import undo_job_changes
 from ganger.why.blame.old_pods import restoring_edits
 from ganger.why.case.case import Case

@@ -7,11 +7,11 @@ the job, and how the job differs from that run. A change is harm only if the job
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from ganger.domain.describing.operations import join_changes
-from ganger.domain.findings.changes import Blame, Change
-from ganger.domain.findings.codes import Trait
-from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.wording import plural
+from ganger.interpreting.describing.operations import join_changes
+from ganger.interpreting.findings.changes import Blame, Change
+from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.why.blame.last_run import last_good_run, last_good_run_of_equal_job
 from ganger.why.blame.operations import lasting_changes
 from ganger.why.blame.pod_images import changes_of_images

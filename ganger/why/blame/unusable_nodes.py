@@ -6,12 +6,12 @@ This holds only if no trial alters what the Pods need, and if a Pod's place depe
 
 from collections.abc import Collection, Sequence
 
-from ganger.domain.findings.changes import Action, Change
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.node_selection import nodes_matching_any_term
+from ganger.interpreting.findings.changes import Action, Change
 from ganger.why.blame.undoing import changes_by_object
 from ganger.why.case.case import Case
 from ganger.why.outlook.small_copy import needs_other_pods

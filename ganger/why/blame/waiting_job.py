@@ -10,8 +10,8 @@ from functools import partial
 
 from msgspec import structs
 
-from ganger.domain.findings.changes import Blame, BlamedHarm, Change
-from ganger.domain.findings.finding import Finding
+from ganger.interpreting.findings.changes import Blame, BlamedHarm, Change
+from ganger.interpreting.findings.finding import Finding
 from ganger.why.blame.harmless_changes import comes_before, follow_deactivation
 from ganger.why.blame.jobs_ahead import case_after_jobs_ahead
 from ganger.why.blame.last_run import start_of_last_equal_run

@@ -3,12 +3,12 @@
 from collections.abc import Hashable, Mapping
 from typing import Any, Final
 
-from ganger.domain.describing.field_changes import changed_fields
-from ganger.domain.findings.changes import FieldChange
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX, JOB_NAME
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
+from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.findings.changes import FieldChange
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.trimming.trimmed_objects import KAI_MINIMUM
 
 _OF_ONE_RUN: Final = frozenset(
     (*BatchJobReader.uid_labels, JOB_NAME, "job-name", COMPLETION_INDEX, GANG_NAME, "suspend")

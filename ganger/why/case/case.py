@@ -8,21 +8,21 @@ from typing import Any, Final, TypeVar, cast
 
 from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.domain.errors import Refused
-from ganger.domain.findings.edits import Edit
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
-from ganger.domain.workloads.creation.missing_pods import events_of_job
-from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
-from ganger.domain.workloads.jobs.job_view import JobView, root_group_of, view_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
-from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.history.lookup.jobs import top_level_job_of
+from ganger.interpreting.findings.edits import Edit
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.findings.stops import JobStops
+from ganger.interpreting.workloads.creation.missing_pods import events_of_job
+from ganger.interpreting.workloads.jobs.daemon_pods import daemon_pods_among
+from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of, view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.trial.dry_run_scheduler import SharedStateCopy

@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING
 
-from ganger.domain.workloads.creation.missing_pods import has_run_since
-from ganger.domain.workloads.jobs.readers.batch import CronJobReader
 from ganger.history.gaps import gaps_between
+from ganger.interpreting.workloads.creation.missing_pods import has_run_since
+from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
 from ganger.why.case.case import Case
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from cronsim import CronSim, CronSimError
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
-from ganger.domain.workloads.validation.cron import ZONED_SCHEDULE, CronSchedule, parse_cron_schedule
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection, name_spec_and_status
+from ganger.interpreting.workloads.validation.cron import ZONED_SCHEDULE, CronSchedule, parse_cron_schedule
 
 _OVERDUE_GRACE_US: Final = 60 * SECOND
 """The delay until a run is overdue: a controller needs time, and a dump's lists differ in age."""

@@ -20,10 +20,10 @@ from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.objects import Group, Pod, StatusCondition
 from ganger.domain.state.queue import Entity, LastOutcome
-from ganger.domain.workloads.creation.refusals import parse_creation_refusal
-from ganger.domain.workloads.jobs.reader import STATEFUL_SET_OWNER, PodRole
-from ganger.domain.workloads.read_kinds.events import stored_events
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
+from ganger.interpreting.workloads.jobs.reader import STATEFUL_SET_OWNER, PodRole
+from ganger.interpreting.workloads.read_kinds.events import stored_events
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.past_cluster import read_attempt_if_intact

@@ -4,8 +4,8 @@ from typing import Final
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, its_pods_clause
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.why.case.case import Case
 
 LONGEST_REPLACEMENT_US: Final = 600 * SECOND

@@ -1,7 +1,7 @@
 """The cluster's names for the groups that ganger makes of other systems' gangs, and for their minimum."""
 
 from ganger.advising.scheduler_verdicts import gang_system_adapter
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.why.case.case import Case
 
@@ -49,7 +49,7 @@ def group_display_names(case: Case) -> dict[str, str]:
 
 def _original_object_name(case: Case, group: Group) -> str:
     # Only gangs of other systems come here.
-    from ganger.domain.workloads.gang_systems.groups import OBJECT_NAME
+    from ganger.interpreting.workloads.gang_systems.groups import OBJECT_NAME
 
     return str(annotations_of(case, group).get(OBJECT_NAME, group.name))
 

@@ -13,15 +13,15 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import gang_system_adapter, is_declared_by_labels
-from ganger.domain.findings.commands import kubectl_delete, kubectl_replace_fields, kubectl_set_field
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
 from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart, PodRole
-from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
+from ganger.interpreting.findings.commands import kubectl_delete, kubectl_replace_fields, kubectl_set_field
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.reader import FieldPath, JobFacts, JobPart, PodRole
+from ganger.interpreting.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_group_ref
 from ganger.why.case.kueue.lookup import queued_workload

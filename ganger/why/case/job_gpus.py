@@ -1,4 +1,4 @@
-"""The GPUs of the Pods and templates of a Case, as `domain.gpus` counts them."""
+"""The GPUs of the Pods and templates of a Case, as `interpreting.gpus` counts them."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -6,14 +6,14 @@ from typing import Any, TypeAlias, cast
 from weakref import proxy
 
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.finding import Loss
-from ganger.domain.gpus.cards import Gpus, ceil_to_cards, to_card_count
-from ganger.domain.gpus.counts import NO_GPUS, GpuCounts, PodGpus, total_gpus
-from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.findings.finding import Loss
+from ganger.interpreting.gpus.cards import Gpus, ceil_to_cards, to_card_count
+from ganger.interpreting.gpus.counts import NO_GPUS, GpuCounts, PodGpus, total_gpus
+from ganger.interpreting.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 
 PodCountAndGpus: TypeAlias = tuple[int, PodGpus]

@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from ganger.domain.findings.finding import Quoted
+from ganger.interpreting.findings.finding import Quoted
 from ganger.why.case.case import Case
 
 _WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?")
@@ -23,8 +23,8 @@ def names_cause(case: Case, said: Quoted | None) -> bool:
 
     Any other word may be a cause, since ganger cannot know the words of each program.
     """
-    from ganger.domain.workloads.gang_systems.registry import is_vague_message
-    from ganger.domain.workloads.reporters.cluster_autoscaler import has_reason
+    from ganger.interpreting.workloads.gang_systems.registry import is_vague_message
+    from ganger.interpreting.workloads.reporters.cluster_autoscaler import has_reason
 
     if said is None or is_vague_message(said.message) or not has_reason(said.message):
         return False

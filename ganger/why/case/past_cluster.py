@@ -9,7 +9,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import was_ever_in_log
-from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import Expired, NotFound
 from ganger.domain.kube.kinds import NODE, Kind, not_found_error
 from ganger.domain.kube.times import rfc3339_micro
@@ -19,12 +18,6 @@ from ganger.domain.log.events import Deleted, GroupAttempted, PodDeleted, PodEvi
 from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import (
-    has_unreadable,
-    is_listing_forbidden,
-    lacks_other_namespaces,
-    readable_namespaces,
-)
 from ganger.history.history import (
     BOUND_EVENT_TYPES,
     NODE_ASSIGNMENT_TYPES,
@@ -32,6 +25,13 @@ from ganger.history.history import (
     require_attempt_payload,
 )
 from ganger.history.lookup.find import found_in_namespaces_text, namespaces_with_name, with_date_of_cut
+from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.workloads.read_scope import (
+    has_unreadable,
+    is_listing_forbidden,
+    lacks_other_namespaces,
+    readable_namespaces,
+)
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT

@@ -19,11 +19,11 @@ from ganger.domain.state.gpu.minimum import has_minimum_with_followers
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.jobs.group_requests import group_size
-from ganger.domain.workloads.jobs.job_view import group_named_by_templates
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.trimming.required_topologies import (
+from ganger.interpreting.workloads.jobs.group_requests import group_size
+from ganger.interpreting.workloads.jobs.job_view import group_named_by_templates
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.reader import PodRole
+from ganger.interpreting.workloads.trimming.required_topologies import (
     GangTopology,
     TopologyRequirement,
     pod_topology_requirements,
@@ -179,7 +179,7 @@ class _JobPlanner(JobController):
         """
         required: list[TopologyRequirement] = []
         for role in () if self._state.observed is None or self._placings else roles:
-            from ganger.domain.observing.gangs.gang_members import (
+            from ganger.interpreting.observing.gangs.gang_members import (
                 is_ganger_scheduler,
             )  # a simulated cluster loads no adapter
 

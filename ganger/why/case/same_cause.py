@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.describing.figures import CauseKind
+from ganger.interpreting.describing.figures import CauseKind
 from ganger.why.explaining.analysis import RootCause
 
 _PATTERN_BY_CAUSE: Final = {

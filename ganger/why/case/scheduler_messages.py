@@ -6,14 +6,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, is_eviction_event, stored_events
-from ganger.domain.workloads.read_kinds.other_schedulers import (
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, is_eviction_event, stored_events
+from ganger.interpreting.workloads.read_kinds.other_schedulers import (
     MODELLED_SCHEDULERS,
     ROUTINE_REASONS,
     is_same_scheduler,

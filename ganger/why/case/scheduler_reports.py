@@ -13,27 +13,27 @@ from ganger.advising.scheduler_verdicts import (
     refusal_messages,
 )
 from ganger.advising.unmodelled_reasons import extender_managed_resources, unmodelled_reasons_for_pods
-from ganger.domain.describing.figures import CauseKind, Gate
-from ganger.domain.describing.setbacks import (
-    parse_binding_refusal,
-    parse_pause_end_from_event,
-    parse_preemption_pause_end,
-)
-from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.events import events_about
-from ganger.domain.workloads.reporters.binder import is_refused_binding
+from ganger.interpreting.describing.figures import CauseKind, Gate
+from ganger.interpreting.describing.setbacks import (
+    parse_binding_refusal,
+    parse_pause_end_from_event,
+    parse_preemption_pause_end,
+)
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.read_kinds.events import events_about
+from ganger.interpreting.workloads.reporters.binder import is_refused_binding
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import causes_in_messages
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
+    from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 
 
 class SchedulerReports:
@@ -152,7 +152,7 @@ class SchedulerReports:
         """Return the queueing system that blocks the creation or the scheduling of the Pods, if any."""
         if self.state.observed is None:
             return None
-        from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+        from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 
         gates = {gate for pod in self.unit.pods for gate in pod.spec.gates}
         if gates:

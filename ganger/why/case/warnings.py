@@ -14,35 +14,35 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.messages import is_pointer_to_group
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.failed_conditions import (
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.workloads.failed_conditions import (
     CONTAINERS_NOT_READY,
     FailedCondition,
     failed_conditions_of,
     quote_condition,
 )
-from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.read_kinds.events import (
+from ganger.interpreting.workloads.jobs.reader import JobPart
+from ganger.interpreting.workloads.read_kinds.events import (
     KUBE_EVENT,
     PROGRESS,
     ROUTINE,
     is_eviction_event,
     repeat_interval_us,
 )
-from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
-from ganger.domain.workloads.read_kinds.pod_status import (
+from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.pod_status import (
     READY,
     stored_failed_conditions,
     stored_trouble_status,
     unready_since,
 )
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
-from ganger.domain.workloads.trimming.verdicts import GATED
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.interpreting.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import condition_of, workload_of_group
 

@@ -4,8 +4,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from typing import ClassVar
 
-from ganger.domain.findings.finding import Finding
-from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 
 

@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_listing_forbidden, readable_namespaces
+from ganger.interpreting.findings.finding import Finding, Remedy
+from ganger.interpreting.workloads.read_scope import is_listing_forbidden, readable_namespaces
 
 _ABOUT_NODES: Final = re.compile(r"kubectl (?:\w+ nodes?\b|cordon|uncordon|drain)")
 _CHANGES_NODES: Final = re.compile(r"kubectl (?:(?:label|patch|taint) nodes?\b|cordon|uncordon|drain)")

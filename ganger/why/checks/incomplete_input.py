@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
-from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.read_scope import (
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Remedy, Stage, Topic
+from ganger.interpreting.findings.remedy_kinds import Fix
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.read_scope import (
     DUMP_COMMAND,
     describe_unreadable,
     has_unreadable,

@@ -9,17 +9,17 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.owners import OwnerMetadata
-from ganger.domain.workloads.jobs.reader import JobPart, is_active, role_index
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.edits import DeleteObject
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
+from ganger.interpreting.workloads.jobs.reader import JobPart, is_active, role_index
 from ganger.why.case.case import Case
 from ganger.why.checks.started import is_pod_running
 

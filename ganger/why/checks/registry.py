@@ -4,7 +4,7 @@ from functools import cache
 from importlib import import_module
 from typing import Final
 
-from ganger.domain.findings.finding import Stage
+from ganger.interpreting.findings.finding import Stage
 from ganger.why.checks.check import Check
 
 _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {

@@ -8,16 +8,16 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import RESOURCE_CLAIMS, UNREAD_NODES, UNREAD_PODS, VOLUMES
 from ganger.advising.unmodelled_reasons import sanitized_reasons
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.findings.repeats import with_repeats
 from ganger.domain.kube.kinds import NODE
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_scope import (
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
+from ganger.interpreting.findings.repeats import with_repeats
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.read_scope import (
     ASK_A_SERVER,
     DUMP_COMMAND,
     forbidden_resources,

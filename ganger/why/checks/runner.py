@@ -17,14 +17,19 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import QUOTA
 from ganger.advising.unread_kinds import unread_kinds_hint
 from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustworthy
-from ganger.domain.findings.codes import NOT_READ, Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
-from ganger.domain.findings.headline import sort_headline_first
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.wording import plural
-from ganger.domain.workloads.read_scope import has_unreadable, is_listing_forbidden, may_be_excerpt, scope_of
+from ganger.interpreting.findings.codes import NOT_READ, Code, Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Stage, Topic
+from ganger.interpreting.findings.headline import sort_headline_first
+from ganger.interpreting.findings.shown import render_finding
+from ganger.interpreting.workloads.read_scope import (
+    has_unreadable,
+    is_listing_forbidden,
+    may_be_excerpt,
+    scope_of,
+)
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.forbidden_commands import without_forbidden_commands

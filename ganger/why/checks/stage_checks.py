@@ -6,9 +6,9 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import Audience, join_phrases
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
+from ganger.domain.kube.phrase import Audience, join_phrases
+from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import may_have_equal_jobs, pods_in_attempt_order, representative_case
 from ganger.why.checks.check import Check

@@ -9,16 +9,16 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain import job_life as life
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.shown import JobCounts
-from ganger.domain.job_life import min_pods_of_tree
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import COMPOSITE, Group, Pod
-from ganger.domain.workloads.jobs.reader import OperatorProgress
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.reporters.kubelet import ContainerReport, container_reports
+from ganger.interpreting import job_life as life
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.findings.shown import JobCounts
+from ganger.interpreting.job_life import min_pods_of_tree
+from ganger.interpreting.workloads.jobs.reader import OperatorProgress
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.reporters.kubelet import ContainerReport, container_reports
 from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs

@@ -4,10 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import product
 
-from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.taints import (
     PREFER_NO_SCHEDULE,
@@ -25,6 +22,9 @@ from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.state.objects import Pod
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.why.counterfactuals.search_context import SearchContext, combine_remedies, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover

@@ -11,9 +11,9 @@ from typing import Final
 
 import numpy as np
 
-from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility

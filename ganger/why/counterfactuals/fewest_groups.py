@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import RecreateObjects
-from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import Pod
+from ganger.interpreting.findings.edits import RecreateObjects
+from ganger.interpreting.findings.finding import Remedy
 from ganger.why.counterfactuals.search_context import SearchContext, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 

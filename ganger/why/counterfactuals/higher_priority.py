@@ -6,11 +6,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import format_subject
-from ganger.domain.findings.edits import Manifest, PutObject
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.findings.edits import Manifest, PutObject
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover

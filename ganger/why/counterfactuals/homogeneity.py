@@ -2,8 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
-from ganger.domain.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.scheduling.homogeneity import (
     is_basic_below_gang,
@@ -12,6 +10,8 @@ from ganger.domain.scheduling.homogeneity import (
 )
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import LastOutcome
+from ganger.interpreting.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.node_labels import label_nodes_remedy
 from ganger.why.counterfactuals.search_context import SearchContext, manifest_subject
 from ganger.why.counterfactuals.trials import Prover

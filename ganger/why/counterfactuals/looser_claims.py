@@ -7,9 +7,6 @@ from typing import NamedTuple
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts
-from ganger.domain.findings.edits import DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.taints import (
     NO_EXECUTE,
@@ -22,6 +19,9 @@ from ganger.domain.kube.taints import (
     parse_taint,
 )
 from ganger.domain.kube.wording import count_noun, first_few, format_pod_names
+from ganger.interpreting.findings.edits import DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.why.counterfactuals.cordons import add_toleration
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged
 from ganger.why.counterfactuals.trials import Prover

@@ -6,15 +6,15 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import Edit, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.objects import Group
+from ganger.interpreting.findings.edits import Edit, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.why.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover

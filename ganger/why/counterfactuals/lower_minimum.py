@@ -4,11 +4,11 @@ from collections import Counter
 from collections.abc import Hashable, Iterator
 from functools import partial
 
-from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.edits import ChangeObject, Edit, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.findings.edits import Configure
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import format_pod_names
 from ganger.domain.state.objects import COMPOSITE
+from ganger.interpreting.admission.configuration.write import dump_configuration
+from ganger.interpreting.findings.edits import Configure
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged
 from ganger.why.counterfactuals.trials import Prover
 

@@ -11,8 +11,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.host_ports import ports_conflict
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
@@ -25,7 +23,9 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
-from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
+from ganger.interpreting.findings.edits import ChangeObject, Manifest, PutObject
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.jobs.daemon_pods import daemon_pods_among
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.why.counterfactuals.extra_nodes import explain_extra_nodes
 from ganger.why.counterfactuals.node_labels import labels_selected_by

@@ -6,13 +6,13 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.reported_labels import is_discovered
 from ganger.domain.kube.wording import by_count, first_few
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.cordons import search_fewest_nodes
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 

@@ -10,8 +10,8 @@ from typing import Final
 from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, counts_for_spread, term_selects_peer
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.lasting_kinds import is_endless
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_endless
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
 
 HIGHEST_USER_PRIORITY: Final = 1_000_000_000

@@ -8,10 +8,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import join_phrases
-from ganger.domain.findings.remedy_kinds import RemedyKind
+from ganger.domain.kube.phrase import join_phrases
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
 from ganger.domain.kube.wording import by_count, format_pod_names
@@ -19,7 +16,10 @@ from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.findings.edits import Manifest, RecreateObjects, Rewrite
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.findings.remedy_kinds import RemedyKind
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims

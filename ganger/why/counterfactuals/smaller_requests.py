@@ -9,9 +9,6 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 
-from ganger.domain.creation.containers import containers_of, declared_requests_or_limits, to_base_units
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Fix, LoweredRequest, Remedy
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.resources import (
     CPU,
@@ -22,6 +19,9 @@ from ganger.domain.kube.resources import (
     to_quantity,
 )
 from ganger.domain.state.objects import Pod
+from ganger.interpreting.creation.containers import containers_of, declared_requests_or_limits, to_base_units
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.findings.finding import Fix, LoweredRequest, Remedy
 from ganger.why.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover

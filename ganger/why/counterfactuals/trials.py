@@ -12,9 +12,9 @@ from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import Edit
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.remedy_kinds import FEWER_RULES_KINDS
+from ganger.interpreting.findings.edits import Edit
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.remedy_kinds import FEWER_RULES_KINDS
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 
 T = TypeVar("T", bound=Hashable)

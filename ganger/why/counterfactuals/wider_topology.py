@@ -4,14 +4,14 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from ganger.domain.findings.edits import Manifest, RewriteGroup
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.objects import Group, TopologyDomainRequest
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP
-from ganger.domain.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.findings.edits import Manifest, RewriteGroup
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.counterfactuals.looser_rules import describe_recreated_group
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged
 from ganger.why.counterfactuals.trials import Prover

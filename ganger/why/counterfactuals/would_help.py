@@ -6,11 +6,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.remedy_kinds import Harm, RemedyKind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.remedy_kinds import Harm, RemedyKind
 from ganger.why.counterfactuals.cordons import (
     search_node_repairs,
     search_nodes_to_uncordon,

@@ -8,7 +8,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.describing.figures import (
+from ganger.domain.kube.phrase import Audience, Phrase, join_phrases
+from ganger.interpreting.describing.figures import (
     Attempt,
     Capacity,
     Cause,
@@ -28,7 +29,6 @@ from ganger.domain.describing.figures import (
     TreeNode,
     VerdictKind,
 )
-from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
 
 
 class RootCause(msgspec.Struct, frozen=True, kw_only=True):

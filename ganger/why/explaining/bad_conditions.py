@@ -7,7 +7,7 @@ from typing import Any, Final
 from ganger.domain.kube.node_conditions import is_bad_status
 from ganger.domain.kube.taints import is_safe_to_tolerate
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
+from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt
 
 _COMPARED_NODES: Final = 20
 

@@ -4,11 +4,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_uncounted_pods
-from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.messages import NEEDED_MEMBER
+from ganger.domain.kube.phrase import Phrase, phrase
 from ganger.domain.kube.resources import insufficient_text
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
@@ -20,6 +18,8 @@ from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.group_forest import ParentChain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.next_try import describe_min_count_shortfall, describe_uncounted_pods
 from ganger.why.explaining.analysis import RootCause
 from ganger.why.explaining.misfits.nearly_suitable import first_waiting_pod, suitability_for_pod
 from ganger.why.explaining.misfits.volumes import reasons_about_place_of_disks

@@ -9,19 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import (
-    AlikeNodes,
-    EvictedUnit,
-    FreeRange,
-    NodeOverview,
-    NodeVerdict,
-    Preemption,
-    PreemptionCandidate,
-    Ruling,
-    ScoredNode,
-    VerdictKind,
-)
-from ganger.domain.describing.tried_pods import TriedPod
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import to_quantity
@@ -43,6 +30,19 @@ from ganger.domain.scheduling.victims import (
     pod_or_group_subject_of,
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.interpreting.describing.figures import (
+    AlikeNodes,
+    EvictedUnit,
+    FreeRange,
+    NodeOverview,
+    NodeVerdict,
+    Preemption,
+    PreemptionCandidate,
+    Ruling,
+    ScoredNode,
+    VerdictKind,
+)
+from ganger.interpreting.describing.tried_pods import TriedPod
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.causes import cause_of_refusal
 from ganger.why.explaining.recorded_attempt import (

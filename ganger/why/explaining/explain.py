@@ -8,7 +8,6 @@ the binding of a Pod.
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.domain.describing.figures import Capacity, LogMoment, ObjectRef, OnNode, VerdictKind
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import PODS, to_quantity
 from ganger.domain.kube.taints import format_taint
@@ -16,6 +15,7 @@ from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.state.objects import NodeRecord, StoredObject
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import Capacity, LogMoment, ObjectRef, OnNode, VerdictKind
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.groups import explain_group
 from ganger.why.explaining.misfits.volumes import describe_claim_binding

@@ -6,8 +6,6 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from ganger.domain.describing.avoided_nodes import IS_AVOIDED, avoided_nodes
-from ganger.domain.describing.figures import Explained
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
@@ -25,6 +23,8 @@ from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod, PodStage
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED, avoided_nodes
+from ganger.interpreting.describing.figures import Explained
 from ganger.why.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.why.explaining.topology_domains import domain_noun
 

@@ -4,7 +4,7 @@ import enum
 
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.describing.figures import ExplanationPart, LogMoment, ObjectRef
+from ganger.interpreting.describing.figures import ExplanationPart, LogMoment, ObjectRef
 
 
 class NodeFit(enum.StrEnum):

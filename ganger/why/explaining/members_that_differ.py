@@ -5,7 +5,6 @@ Kubernetes' texts have the two values, but no names.
 
 from collections.abc import Sequence
 
-from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.scheduling.group_to_try import sorted_pending_pods
 from ganger.domain.scheduling.homogeneity import (
@@ -18,6 +17,7 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import CauseKind
 from ganger.why.explaining.analysis import RootCause
 from ganger.why.explaining.topology_domains import domain_noun
 

@@ -7,15 +7,6 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import Eviction, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
-from ganger.domain.describing.next_try import (
-    describe_awaited_victims,
-    describe_min_count_shortfall,
-    describe_what_gate_awaits,
-    next_try_us,
-    queue_position,
-    retry_event_types,
-)
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import PodEvicted
@@ -23,6 +14,15 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.pre_bind import bind_deadline_of, find_binding_blocker
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import Eviction, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
+from ganger.interpreting.describing.next_try import (
+    describe_awaited_victims,
+    describe_min_count_shortfall,
+    describe_what_gate_awaits,
+    next_try_us,
+    queue_position,
+    retry_event_types,
+)
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.misfits.devices import cause_of_claim_gate
 from ganger.why.explaining.proofs.feasibility import check_feasibility

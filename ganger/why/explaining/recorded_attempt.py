@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from ganger.domain.describing.figures import Attempt, Figures, Preemption, Reason, Shape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339_micro
@@ -13,6 +12,7 @@ from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.log.events import GroupAttempted, GroupFinding, NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import Attempt, Figures, Preemption, Reason, Shape
 from ganger.why.explaining.analysis import RefusedShape
 from ganger.why.explaining.misfits.nearly_suitable import FreeAmounts, NodeSuitability, suitability_for_shape
 from ganger.why.explaining.misfits.obstacles import describe_obstacles

@@ -6,8 +6,6 @@ Decisions are deterministic, so under the same rules the result is the same as t
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.domain.describing.figures import TreeNode, VerdictKind
-from ganger.domain.describing.tried_pods import TriedPod, replay_placed_pods, replay_refused_tree
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
@@ -21,6 +19,8 @@ from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import TreeNode, VerdictKind
+from ganger.interpreting.describing.tried_pods import TriedPod, replay_placed_pods, replay_refused_tree
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 
-from ganger.domain.describing.figures import Placement
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import insufficient_text, to_quantity
@@ -11,6 +10,7 @@ from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFindin
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import Placement
 
 _MAX_REASONS = 3
 

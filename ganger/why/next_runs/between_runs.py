@@ -10,12 +10,12 @@ from typing import Final
 
 from msgspec import structs
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Topic
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.workloads.jobs.reader import is_active
 from ganger.history.wait import WaitSummary
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Topic
+from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.store.skipped_damage import dropped_at_damage
 from ganger.why.answer.concluding import analysis_without_pods
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, VerdictComparison

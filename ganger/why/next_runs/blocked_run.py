@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 from msgspec import structs
 
-from ganger.domain.findings.changes import Blame
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.changes import Blame
+from ganger.interpreting.findings.finding import Remedy
 from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget

@@ -1,6 +1,6 @@
 """The next runs of CronJobs. A CronJob has its template, so its test needs no list of past jobs."""
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.why.case.case import Case
 from ganger.why.next_runs.past_jobs import CRON_JOB, PastJob, is_namespace_gone
 from ganger.why.next_runs.resubmission import Resubmission, TestedRun

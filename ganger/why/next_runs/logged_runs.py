@@ -7,23 +7,23 @@ from typing import Final
 
 from msgspec.json import decode, encode
 
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import kinds
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.kueue import queue_name_of
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
-from ganger.domain.workloads.read_kinds.policies import SERVICE_ACCOUNT
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.followed_pods import decode_in_order, read_events_of
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import descendant_group_events, find_root_composites, log_subject_of_job
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.controllers.kueue import queue_name_of
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.policies import SERVICE_ACCOUNT
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.report.rows import JobRow
 from ganger.why.blame.past_runs import (
     PastPods,

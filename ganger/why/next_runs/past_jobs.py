@@ -11,17 +11,17 @@ from typing import Final, NamedTuple
 
 from msgspec.json import encode
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.workloads.jobs.lasting_kinds import is_endless
-from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.jobs.readers.batch import CronJobReader
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.job_subjects import pods_named_after
 from ganger.history.lives import log_subject_of_job
 from ganger.history.recent_versions import WEEK_US
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_endless
+from ganger.interpreting.workloads.jobs.reader import is_active
+from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
 from ganger.report.job_index import JOB_CREATOR_KINDS
 from ganger.report.rows import JobRow
 from ganger.store.chain import StoredEvent

@@ -12,21 +12,21 @@ from typing import Final, NamedTuple
 from msgspec import structs
 from msgspec.json import decode
 
-from ganger.domain.creation.pod_security import with_restricted_security_contexts
 from ganger.domain.errors import Refused
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage, Topic
-from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.workloads.controllers.kueue import queue_name_of
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.interpreting.creation.pod_security import with_restricted_security_contexts
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage, Topic
+from ganger.interpreting.workloads.controllers.kueue import queue_name_of
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.case.case import Case

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 from msgspec.json import encode
 
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.edits import Manifest
 from ganger.why.next_runs.logged_runs import KINDS_BY_NAMING_FIELD
 from ganger.why.trial.repeated_runs import RunObject
 

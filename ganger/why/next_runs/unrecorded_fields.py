@@ -7,12 +7,12 @@ only a later change of the namespace's Pod Security level, or a deleted ServiceA
 from collections.abc import Hashable, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.creation.pod_security import ENFORCE_LABEL
-from ganger.domain.findings.changes import Action, Change, Operation
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import first_few
-from ganger.domain.workloads.read_kinds.policies import SERVICE_ACCOUNT
+from ganger.interpreting.creation.pod_security import ENFORCE_LABEL
+from ganger.interpreting.findings.changes import Action, Change, Operation
+from ganger.interpreting.workloads.read_kinds.policies import SERVICE_ACCOUNT
 from ganger.report.rows import JobRow
 
 _LEVEL_PATH: Final = ("metadata", "labels", ENFORCE_LABEL)

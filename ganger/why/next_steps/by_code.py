@@ -9,11 +9,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
 from ganger.why.case.message_causes import names_cause
 from ganger.why.checks.common.job_parts import kubectl_describe_remedy, last_readiness_failure

@@ -1,7 +1,7 @@
 """Next steps for `Too many pods`: a node has as many Pods as its kubelet allows."""
 
-from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.shortage import Horizon, NodeShortage
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.findings.shortage import Horizon, NodeShortage
 from ganger.why.case.case import Case
 from ganger.why.checks.shortage.record import find_shortage
 from ganger.why.counterfactuals.pod_limits import pod_limit_remedy

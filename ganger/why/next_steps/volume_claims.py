@@ -8,15 +8,15 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any
 
-from ganger.domain.findings.commands import kubectl_on_object, kubectl_set_field
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS, is_default_class
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes
+from ganger.interpreting.findings.commands import kubectl_on_object, kubectl_set_field
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.scheduling.shared_disks import SHARED_CLAIM_CURES, is_shared_within_job
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods

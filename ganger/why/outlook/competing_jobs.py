@@ -4,18 +4,18 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ganger.domain.describing.contention import entity_wait_start_time
-from ganger.domain.describing.queue_listing import queue_sort_key
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import MinimumDemand
-from ganger.domain.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.describing.contention import entity_wait_start_time
+from ganger.interpreting.describing.queue_listing import queue_sort_key
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.counterfactuals.rivals import single_pods_demand, waiting_rivals
@@ -141,9 +141,9 @@ def scarcest_resource(queued: "QueuedWorkload") -> str | None:
 
 def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
     """Return the competitors in the ClusterQueue; None with fair sharing, whose order needs past usage."""
-    from ganger.domain.quota.objects import KueueWorkload, total_request
-    from ganger.domain.quota.order import queue_sort_key
-    from ganger.domain.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
+    from ganger.interpreting.quota.objects import KueueWorkload, total_request
+    from ganger.interpreting.quota.order import queue_sort_key
+    from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
 
     objects, queue, resource = queued.objects, queued.queue, scarcest_resource(queued)
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache, lru_cache, partial
 from typing import Final
 
-from ganger.domain.findings.endless_jobs import EndlessJobs
-from ganger.domain.findings.finding import Finding, Outlook
-from ganger.domain.findings.phrase import MAX_SHOWN, Ref
-from ganger.domain.findings.shortage import NodeShortage
+from ganger.domain.kube.phrase import MAX_SHOWN, Ref
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
+from ganger.interpreting.findings.endless_jobs import EndlessJobs
+from ganger.interpreting.findings.finding import Finding, Outlook
+from ganger.interpreting.findings.shortage import NodeShortage
+from ganger.interpreting.workloads.jobs.daemon_pods import daemon_pods_among
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.awaited.ending_jobs import needs_more_bound_pods, pod_will_end, running_job_of

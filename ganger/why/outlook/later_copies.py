@@ -6,19 +6,19 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
 
-from ganger.domain.findings.edits import ChangeObject
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_affinity import term_selects_peer
 from ganger.domain.log.events import ObjectGone, PodUpdated
 from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
-from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
+from ganger.interpreting.findings.edits import ChangeObject
+from ganger.interpreting.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.reader import is_active
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end, running_job_of
 from ganger.why.checks.awaited.idle_holders import quota_holder_of

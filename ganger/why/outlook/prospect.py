@@ -25,13 +25,13 @@ from itertools import count
 from typing import NamedTuple
 
 from ganger.advising.not_judged import UNREAD_PODS
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.findings.shortage import NodeShortage
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.interpreting.findings.quota_shortage import QuotaShortage
+from ganger.interpreting.findings.shortage import NodeShortage
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload

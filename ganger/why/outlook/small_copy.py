@@ -10,9 +10,9 @@ needs, or the balance that its spread constraint needs. Kueue can choose another
 from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods

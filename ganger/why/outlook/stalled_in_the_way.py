@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec import structs
 
-from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS, should_examine_other_jobs
 from ganger.why.checks.awaited.stalled_jobs import (

@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.quota.cycles import run_until_settled
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload
-from ganger.domain.quota.order import queue_sort_key
-from ganger.domain.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
+from ganger.interpreting.quota.cycles import run_until_settled
+from ganger.interpreting.quota.objects import ClusterQueue, KueueWorkload
+from ganger.interpreting.quota.order import queue_sort_key
+from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.queued_workload import KueueSnapshot, QueuedWorkload
 from ganger.why.outlook.later_copies import LaterCopy

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Remedy, Stage
-from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.interpreting.findings.finding import Finding, Remedy, Stage
+from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.why.case.case import Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.counterfactuals.cordons import search_node_repairs, search_nodes_to_uncordon

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import is_set_aside
 

@@ -11,20 +11,27 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import may_have_other_victims
-from ganger.domain.creation.containers import containers_of
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, FEWER_RULES_KINDS
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.job_view import root_group_of, unshared_root_groups, view_of
-from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.read_kinds.policies import RUNTIME_CLASS
-from ganger.domain.workloads.trimming.required_topologies import KAI_PLACEMENT
+from ganger.interpreting.creation.containers import containers_of
+from ganger.interpreting.findings.edits import (
+    ChangeObject,
+    DeleteObject,
+    Edit,
+    Manifest,
+    RecreateObjects,
+    Rewrite,
+)
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.remedy_kinds import FEWER_MEMBERS_KINDS, FEWER_RULES_KINDS
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.creation.template_defaults import template_as_created
+from ganger.interpreting.workloads.jobs.job_view import root_group_of, unshared_root_groups, view_of
+from ganger.interpreting.workloads.jobs.reader import PodRole
+from ganger.interpreting.workloads.read_kinds.policies import RUNTIME_CLASS
+from ganger.interpreting.workloads.trimming.required_topologies import KAI_PLACEMENT
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.group_names import annotations_of

@@ -5,18 +5,18 @@ from functools import partial
 from typing import Any, Final
 
 from ganger.domain.errors import Refused
-from ganger.domain.findings.edits import Edit
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.gpu_names import count_gpu_devices
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.log.events import PodAssumed, PodBound
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
+from ganger.interpreting.findings.edits import Edit
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices

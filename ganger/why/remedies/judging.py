@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.domain.findings.headline import main_detail_of
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.phrase import Phrase
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.headline import main_detail_of
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.retries import case_at_next_try

@@ -5,12 +5,12 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import Refused
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, PutObject
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import Pod
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, PutObject
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.counterfactuals.search_budget import SearchBudget

@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.counterfactuals.search_context import combine_remedies

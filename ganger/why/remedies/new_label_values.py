@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 
-from ganger.domain.findings.changes import Change, FieldChange
-from ganger.domain.findings.edits import ChangeObject, Manifest, RecreateObjects
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.reported_labels import is_discovered, reports_fact
-from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
+from ganger.interpreting.findings.changes import Change, FieldChange
+from ganger.interpreting.findings.edits import ChangeObject, Manifest, RecreateObjects
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods

@@ -10,21 +10,21 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_set_field
-from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.remedy_kinds import FEWER_RULES_KINDS
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.objects import Group
-from ganger.domain.workloads.jobs.group_requests import MIN_COUNT
-from ganger.domain.workloads.jobs.job_view import StoredWorkloads, slot_of_pod
-from ganger.domain.workloads.jobs.manifests import format_path
-from ganger.domain.workloads.jobs.owners import controller_reference
-from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
-from ganger.domain.workloads.jobs.reader import FieldPath, GroupRequest, JobPart
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.findings.commands import kubectl_set_field
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.remedy_kinds import FEWER_RULES_KINDS
+from ganger.interpreting.workloads.jobs.group_requests import MIN_COUNT
+from ganger.interpreting.workloads.jobs.job_view import StoredWorkloads, slot_of_pod
+from ganger.interpreting.workloads.jobs.manifests import format_path
+from ganger.interpreting.workloads.jobs.owners import controller_reference
+from ganger.interpreting.workloads.jobs.pods_of_jobs import qualified_kind
+from ganger.interpreting.workloads.jobs.reader import FieldPath, GroupRequest, JobPart
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy, follow_up_step_clause

@@ -13,17 +13,17 @@ from msgspec.structs import replace
 
 from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.changes import Blame, BlamedHarm
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy, Stage
-from ganger.domain.findings.harm import ranked_remedies
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Harm
 from ganger.domain.kube.gpu_names import is_gpu
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.workloads.controllers.scale_up import autoscaler_of
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.interpreting.findings.changes import Blame, BlamedHarm
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Finding, Fix, Outlook, Remedy, Stage
+from ganger.interpreting.findings.harm import ranked_remedies
+from ganger.interpreting.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Harm
+from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.store.skipped_damage import dropped_at_damage
 from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
@@ -459,7 +459,7 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     """
     if remedy.kind not in (Fix.CHANGE_SCHEDULER, Fix.DROP_REQUEST) or case.state.observed is None:
         return False
-    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
     from ganger.why.case.planned_pods import plan_job_with_all_pods
 
     plan, state = plan_job_with_all_pods(case), case.state
@@ -492,9 +492,9 @@ def _adapt_to_volcano_or_kai(case: Case, remedy: Remedy) -> Remedy | None:
         or unit.reported.gang_system is None
     ):
         return remedy
-    from ganger.domain.quota.kai import exceeded_kai_limits, is_preemptible
-    from ganger.domain.workloads.queues.kai import KAI_QUEUES
-    from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
+    from ganger.interpreting.quota.kai import exceeded_kai_limits, is_preemptible
+    from ganger.interpreting.workloads.queues.kai import KAI_QUEUES
+    from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
     from ganger.why.counterfactuals.higher_priority import higher_priority_text_prefix
 
     reader = {each.system: each for each in (KAI_QUEUES, VOLCANO_QUEUES)}.get(

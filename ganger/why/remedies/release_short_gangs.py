@@ -5,13 +5,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.counterfactuals.goal import StartGoal, start_goal_for

@@ -11,12 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.harm import harm_of
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.remedy_kinds import Fix, Harm
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count
 from ganger.domain.scheduling.capacity_bound import CapacityBound
@@ -25,8 +20,13 @@ from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import MinimumDemand
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import DeleteObject
+from ganger.interpreting.findings.finding import Finding, Remedy
+from ganger.interpreting.findings.harm import harm_of
+from ganger.interpreting.findings.remedy_kinds import Fix, Harm
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
@@ -238,8 +238,8 @@ def _rivals_admitted_by_kueue(
     """Yield the other jobs' Pod sets that Kueue would admit after the remedy, even for a non-Kueue job."""
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return
-    from ganger.domain.quota.cycles import run_until_settled
-    from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+    from ganger.interpreting.quota.cycles import run_until_settled
+    from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
     from ganger.why.case.kueue.placing import pod_shape_with_flavors
     from ganger.why.case.kueue.queued_workload import KueueSnapshot
 

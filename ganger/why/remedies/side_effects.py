@@ -5,14 +5,14 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.remedy_kinds import Fix
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.findings.edits import DeleteObject
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix
+from ganger.interpreting.workloads.jobs.job_view import root_group_of, view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.checks.awaited.ending_jobs import running_job_of

@@ -7,16 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.change_words import field_name
-from ganger.domain.describing.field_changes import undo_field, value_at
-from ganger.domain.describing.operations import grouped
-from ganger.domain.describing.recoveries import is_improvement
-from ganger.domain.findings.changes import DELETION_MARK, SCHEDULER_CONFIGURATION, Action, Change, FieldPath
-from ganger.domain.findings.commands import kubectl, kubectl_set_field
-from ganger.domain.findings.edits import ChangeObject, Configure, DeleteObject, Edit, Manifest, PutObject
-from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref, join_phrases
-from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.domain.kube.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.kube.taints import (
     Taint,
     format_taint,
@@ -25,8 +16,30 @@ from ganger.domain.kube.taints import (
     parse_taint,
 )
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.domain.workloads.jobs.lasting_kinds import PER_NODE_KINDS
-from ganger.domain.workloads.kind_traits import traits_of
+from ganger.interpreting.describing.change_words import field_name
+from ganger.interpreting.describing.field_changes import undo_field, value_at
+from ganger.interpreting.describing.operations import grouped
+from ganger.interpreting.describing.recoveries import is_improvement
+from ganger.interpreting.findings.changes import (
+    DELETION_MARK,
+    SCHEDULER_CONFIGURATION,
+    Action,
+    Change,
+    FieldPath,
+)
+from ganger.interpreting.findings.commands import kubectl, kubectl_set_field
+from ganger.interpreting.findings.edits import (
+    ChangeObject,
+    Configure,
+    DeleteObject,
+    Edit,
+    Manifest,
+    PutObject,
+)
+from ganger.interpreting.findings.finding import Finding, Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
+from ganger.interpreting.workloads.jobs.lasting_kinds import PER_NODE_KINDS
+from ganger.interpreting.workloads.kind_traits import traits_of
 from ganger.why.blame.last_run import job_undo_edits
 from ganger.why.blame.old_pods import restoring_edits, rollouts_among
 from ganger.why.blame.undoing import (

@@ -8,12 +8,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import RecreateObjects
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.interpreting.findings.edits import RecreateObjects
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
 

@@ -12,10 +12,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.edits import DeleteObject
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.quota_users import describe_wait, jobs_that_end_no_later, wait_for_jobs_remedy

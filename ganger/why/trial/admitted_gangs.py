@@ -10,17 +10,17 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.core import Pod
-from ganger.domain.admission.api_types.structs import decode
-from ganger.domain.admission.pods import pod_faults, set_defaults
-from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_class_name
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PodGroupUpdated
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
+from ganger.interpreting.admission import faults
+from ganger.interpreting.admission.api_types.core import Pod
+from ganger.interpreting.admission.api_types.structs import decode
+from ganger.interpreting.admission.pods import pod_faults, set_defaults
+from ganger.interpreting.admission.priority import SYSTEM_CLASSES, default_priority_class_name
 from ganger.why.trial.planned_claims import count_claims_per_pod
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster

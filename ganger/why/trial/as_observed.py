@@ -11,9 +11,9 @@ from msgspec import Raw, json
 from ganger.domain.errors import BadRequest
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.interpreting.observing.observer import Observation, Observer
+from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.why.trial.trial import Trial
 
 

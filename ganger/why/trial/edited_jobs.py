@@ -12,21 +12,21 @@ from typing import Any
 
 from msgspec import Raw
 
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectObserved, Payload, PodGroupUpdated
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY, TASK_MINIMUMS
-from ganger.domain.workloads.jobs.group_requests import facts_in_cluster
-from ganger.domain.workloads.jobs.job_groups import minimum_of_group
-from ganger.domain.workloads.jobs.job_view import JobView, StoredWorkloads, groups_by_slot
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
-from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, read_job_facts
-from ganger.domain.workloads.jobs.reader import JobFacts, JobPart, JobReader
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.jobs.group_requests import facts_in_cluster
+from ganger.interpreting.workloads.jobs.job_groups import minimum_of_group
+from ganger.interpreting.workloads.jobs.job_view import JobView, StoredWorkloads, groups_by_slot
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt
+from ganger.interpreting.workloads.jobs.pods_of_jobs import owner_reference, read_job_facts
+from ganger.interpreting.workloads.jobs.reader import JobFacts, JobPart, JobReader
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.trial.job_removal import (
     JobObjects,
     gang_system_of,
@@ -218,7 +218,7 @@ def _can_predict_workload(state: State, job: JobView) -> bool:
     """Return whether the model of Kueue could judge the job if it were new, and had no Workload."""
     if not state.read_objects.get(CLUSTER_QUEUE.name):
         return False
-    from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
+    from ganger.interpreting.workloads.queues.kueue.job_workloads import workload_of
 
     predicted = workload_of(state, JobView(job.ref, (job.parts[0]._replace(uid="new"),)))
     return predicted is not None and not any(stop.cannot_tell for stop in predicted.stops)

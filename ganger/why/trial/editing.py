@@ -7,7 +7,13 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import Raw, json
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.edits import (
+from ganger.domain.kube.kinds import kind_named, not_found_error
+from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.resources import lower_request
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
+from ganger.domain.state.state import State
+from ganger.interpreting.findings.edits import (
     ChangeObject,
     Configure,
     DeleteObject,
@@ -21,21 +27,15 @@ from ganger.domain.findings.edits import (
     ShrinkPod,
     SubmitAgain,
 )
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import kind_named, not_found_error
-from ganger.domain.kube.resources import lower_request
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
-from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
-from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
-from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind, read_job_facts
-from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_in
-from ganger.domain.workloads.jobs.summaries import with_pod_count_summary
-from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
-from ganger.domain.workloads.registry import READ_KINDS
-from ganger.domain.workloads.trimming.declaration import ReadKind
-from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.interpreting.workloads.jobs.job_view import JobView, view_of
+from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt
+from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind, read_job_facts
+from ganger.interpreting.workloads.jobs.registry import READER_OF, ReadersByKind, readers_in
+from ganger.interpreting.workloads.jobs.summaries import with_pod_count_summary
+from ganger.interpreting.workloads.read_kinds.field_selection import pick_declared_fields
+from ganger.interpreting.workloads.registry import READ_KINDS
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
+from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.why.trial.edited_jobs import EditedJob
 from ganger.why.trial.job_removal import objects_of_job, removal_events

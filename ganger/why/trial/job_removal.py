@@ -12,11 +12,11 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.jobs.job_view import JobView, unshared_root_groups
-from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
-from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.jobs.job_view import JobView, unshared_root_groups
+from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
+from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch
@@ -84,7 +84,7 @@ def is_implied_by_pods(group: Mapping[str, Any]) -> bool:
     """Return whether a group is no object of the cluster, but follows from its Pods, as from their labels."""
     if not (system := gang_system_of(group)):
         return False
-    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 
     return not any(each.kinds for each in ADAPTERS if each.system == system)
 

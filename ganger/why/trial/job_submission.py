@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from ganger.advising.scheduler_verdicts import is_declared_by_labels
 from ganger.domain.devices.resource_claims import ClaimEntry, parse_claim_entries
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.uids import uid_for_name
@@ -29,22 +28,23 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.controller_additions import (
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.creation.template_defaults import template_as_created
+from ganger.interpreting.workloads.jobs.controller_additions import (
     AdditionDoubt,
     doubts_about_additions,
     find_long_set_name,
 )
-from ganger.domain.workloads.jobs.job_view import JobView, group_named_by_templates
-from ganger.domain.workloads.jobs.pods_of_jobs import (
+from ganger.interpreting.workloads.jobs.job_view import JobView, group_named_by_templates
+from ganger.interpreting.workloads.jobs.pods_of_jobs import (
     MADE_FOR_ROLE,
     PodMaker,
     owner_reference,
     roles_in_creation_order,
 )
-from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.trimming.observed_manifests import decode_as
-from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
+from ganger.interpreting.workloads.jobs.reader import PodRole
+from ganger.interpreting.workloads.trimming.observed_manifests import decode_as
+from ganger.interpreting.workloads.trimming.trimmed_objects import TrimmedPod
 from ganger.why.trial.admitted_gangs import (
     ALL_ROLES,
     QueueAdditions,
@@ -98,7 +98,7 @@ class JobController:
 
     def knows_gang_of(self, roles: Sequence[PodRole]) -> bool:
         """Return whether the log shows a gang that the Pods of `roles` will join."""
-        from ganger.domain.workloads.gang_systems.kai import Kai
+        from ganger.interpreting.workloads.gang_systems.kai import Kai
 
         sets, reason = self._pod_sets_of(roles)
         if reason or self._top is None:
@@ -152,7 +152,7 @@ class JobController:
         return [*events, *(event for group in groups for event in group_claim_events(after, group))]
 
     def _in_existing_group(self, events: list[Payload], group: Group) -> CreatedObjects:
-        from ganger.domain.workloads.controllers.gangs import with_inqueue_phase
+        from ganger.interpreting.workloads.controllers.gangs import with_inqueue_phase
         from ganger.why.trial.as_observed import gang_priority_updates
 
         steps = [[*events, *gang_priority_updates(self._trial, events)]]
@@ -335,8 +335,8 @@ def create_pods_with_gang(
 
     `job` owns the Pods, or is the only Pod. The events `before` come first. Raises BadRequest.
     """
-    from ganger.domain.workloads.controllers.gangs import make_pod_group, with_inqueue_phase
-    from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
+    from ganger.interpreting.workloads.controllers.gangs import make_pod_group, with_inqueue_phase
+    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
     from ganger.why.trial.as_observed import observed_events_for
 
     def events_for(*objects: Manifest) -> list[Payload]:
@@ -359,7 +359,7 @@ def create_pods_with_gang(
 
 
 def _pod_set_refers_to_gang(pods: Manifest) -> bool:
-    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 
     pod = decode_as(
         {"metadata": {"name": "pod", "labels": pods["labels"], "annotations": pods["annotations"]}},
@@ -379,7 +379,7 @@ def _without_preemption(event: Payload) -> Payload:
 def _is_queue_gate(state: State, gate: str) -> bool:
     if state.observed is None and not state.read_objects:
         return False  # no queue runs here that would remove it
-    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 
     return any(system.owns_gate(gate) for system in ADAPTERS)
 

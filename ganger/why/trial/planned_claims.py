@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Raw
 
-from ganger.domain.admission.claims.volume_claims import default_storage_class_name
 from ganger.domain.devices.resource_claims import ClaimEntry, parse_claim_entries
 from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME_CLAIM,
@@ -31,6 +30,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group
+from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name
 from ganger.why.trial.trial import Trial
 from ganger.worker.object_views import manifest_in
 

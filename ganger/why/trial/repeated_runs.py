@@ -9,22 +9,22 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
 
-from ganger.domain.findings.edits import DeleteObject, Manifest
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, PERSISTENT_VOLUME_CLAIM, POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, ObjectObserved, Payload
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.gangs import with_inqueue_phase
-from ganger.domain.workloads.controllers.kueue import queue_name_of
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, read_job_facts
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.jobs.summaries import with_pod_count_summary
-from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading
-from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
+from ganger.interpreting.findings.edits import DeleteObject, Manifest
+from ganger.interpreting.workloads.controllers.gangs import with_inqueue_phase
+from ganger.interpreting.workloads.controllers.kueue import queue_name_of
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.pods_of_jobs import owner_reference, read_job_facts
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.jobs.summaries import with_pod_count_summary
+from ganger.interpreting.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading
+from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.why.trial.job_removal import group_deleted_event
 from ganger.why.trial.planned_claims import PlannedClaims, group_claim_events

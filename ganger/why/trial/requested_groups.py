@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD
 from ganger.domain.state.objects import PREEMPT_LOWER, Group
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_groups import put_into_groups
-from ganger.domain.workloads.jobs.job_view import JobView, groups_by_slot, native_pod_groups
-from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, owner_reference
-from ganger.domain.workloads.jobs.reader import JobFacts
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.workloads.jobs.job_groups import put_into_groups
+from ganger.interpreting.workloads.jobs.job_view import JobView, groups_by_slot, native_pod_groups
+from ganger.interpreting.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, owner_reference
+from ganger.interpreting.workloads.jobs.reader import JobFacts
 from ganger.why.trial.admitted_gangs import resolve_pod_priority
 
 

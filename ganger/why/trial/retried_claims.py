@@ -4,13 +4,13 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Raw
 
-from ganger.domain.admission.claims.volume_claims import default_storage_class_name
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectGone, Payload, PersistentVolumeClaimUpdated, StorageClassUpdated
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, SLOTS, stored_event_key
+from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, SLOTS, stored_event_key
 from ganger.why.trial.trial import Trial
 
 

@@ -17,7 +17,7 @@ from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.events import events_about
+from ganger.interpreting.workloads.read_kinds.events import events_about
 
 _TERMINATION_SLACK_US: Final = 60 * SECOND
 """The time that a kubelet may need after the grace period."""

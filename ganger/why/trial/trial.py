@@ -10,14 +10,6 @@ from contextvars import ContextVar
 from copy import copy
 from typing import TYPE_CHECKING, Any, Final
 
-from ganger.domain.findings.edits import (
-    ChangeObject,
-    DeleteObject,
-    Edit,
-    PutObject,
-    RecreateObjects,
-    SubmitAgain,
-)
 from ganger.domain.interruption import CHECKS
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import Event, Payload, PodAdded, PodAssumed, PodBound, PodEvicted, PodUpdated
@@ -29,9 +21,17 @@ from ganger.domain.state.objects import Pod, starting_or_ending_pod_keys
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.daemon_pods import daemon_wait_events
-from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
+from ganger.interpreting.findings.edits import (
+    ChangeObject,
+    DeleteObject,
+    Edit,
+    PutObject,
+    RecreateObjects,
+    SubmitAgain,
+)
+from ganger.interpreting.workloads.jobs.daemon_pods import daemon_wait_events
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import waiting_entity
@@ -130,7 +130,7 @@ class Trial:
 
     def _jobs_before(self, edits: Sequence[Edit]) -> "dict[tuple[str, str], EditedJob]":
         """Return the jobs that `edits` will change, by kind and key."""
-        from ganger.domain.workloads.jobs.registry import readers_in
+        from ganger.interpreting.workloads.jobs.registry import readers_in
         from ganger.why.trial.editing import job_before_edit, key_of_edited_object, read_only_kind_of_edit
 
         jobs = {}
@@ -144,7 +144,7 @@ class Trial:
         return {name: job for name, job in jobs.items() if job is not None}
 
     def _write_objects(self, edits: Sequence[Edit], *, at_once: bool) -> list[Edit]:
-        from ganger.domain.workloads.jobs.registry import readers_in
+        from ganger.interpreting.workloads.jobs.registry import readers_in
         from ganger.why.trial.editing import apply_edit, events_for_read_only_edit, read_only_kind_of_edit
 
         plain: list[Edit] = []

@@ -7,27 +7,27 @@ from typing import Any, Final
 from msgspec import Raw
 
 from ganger.advising.not_judged import is_below_task_minimums
-from ganger.domain.gpus.cards import CARD, Gpus
-from ganger.domain.gpus.fractions import GROUP_LABEL, parse_gpu_fraction
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.hyper_nodes import hyper_node_by_node
-from ganger.domain.workloads.gang_systems.kai import Kai
-from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
-from ganger.domain.workloads.queues.gang_queues import pending_pods_of
-from ganger.domain.workloads.queues.kai import GPUS
-from ganger.domain.workloads.read_kinds.gang_queues import (
+from ganger.interpreting.gpus.cards import CARD, Gpus
+from ganger.interpreting.gpus.fractions import GROUP_LABEL, parse_gpu_fraction
+from ganger.interpreting.workloads.gang_systems.hyper_nodes import hyper_node_by_node
+from ganger.interpreting.workloads.gang_systems.kai import Kai
+from ganger.interpreting.workloads.gang_systems.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
+from ganger.interpreting.workloads.queues.gang_queues import pending_pods_of
+from ganger.interpreting.workloads.queues.kai import GPUS
+from ganger.interpreting.workloads.read_kinds.gang_queues import (
     HYPER_NODE,
     KAI_POD_GROUP,
     KAI_TOPOLOGY,
     VOLCANO_POD_GROUP,
 )
-from ganger.domain.workloads.read_kinds.objects import find_manifest
-from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.why.trial.trial import Trial
 
 NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"

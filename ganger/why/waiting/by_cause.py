@@ -15,19 +15,19 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Outlook
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import Gpus
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import CLUSTER, Advised, subjects_of_event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.ownership import namespaces_in
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Outlook
+from ganger.interpreting.gpus.cards import Gpus
+from ganger.interpreting.workloads.jobs.ownership import namespaces_in
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.store.log import EventLog
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.present_wait import wait_start_of

@@ -6,9 +6,9 @@ from types import TracebackType
 from typing import Final, Self
 
 from ganger.domain.errors import CorruptLog, Expired
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding
 from ganger.store.errors import DamagedEvent, StoreError
 from ganger.store.skipped_damage import note_skipped
 from ganger.why.counterfactuals import search_budget

@@ -7,19 +7,19 @@ from collections.abc import Iterable, Iterator
 from functools import cached_property
 from typing import NamedTuple
 
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.counts import total_gpus
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
-from ganger.domain.workloads.creation.missing_pods import pending_creation_of
-from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.jobs.reader import is_active
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.gpus.cards import Gpus
+from ganger.interpreting.gpus.counts import total_gpus
+from ganger.interpreting.workloads.creation.missing_pods import pending_creation_of
+from ganger.interpreting.workloads.creation.template_defaults import template_as_created
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
+from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case

@@ -12,8 +12,8 @@ import time
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.workloads.jobs.readers.batch import CronJobReader
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.trial.trial import budget_interrupts_cel

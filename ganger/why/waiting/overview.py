@@ -7,32 +7,32 @@ from collections.abc import Callable, Iterable, Iterator
 from msgspec import UNSET
 
 from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustworthy
-from ganger.domain.describing.figures import LogMoment, ObjectRef
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Outlook
-from ganger.domain.findings.phrase import Audience, Ref, always_visible
-from ganger.domain.findings.repeats import mark_repeats
-from ganger.domain.findings.shown import JobCounts, render_finding
-from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
+from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.ownership import namespaces_in
-from ganger.domain.workloads.jobs.readers.batch import CronJobReader
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_kinds.objects import is_kind_read
-from ganger.domain.workloads.read_scope import (
+from ganger.history.gaps import asking_about_moment, describe_gaps_at
+from ganger.history.lookup.jobs import all_jobs
+from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
+from ganger.interpreting.describing.figures import LogMoment, ObjectRef
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Outlook
+from ganger.interpreting.findings.repeats import mark_repeats
+from ganger.interpreting.findings.shown import JobCounts, render_finding
+from ganger.interpreting.gpus.cards import ceil_to_cards, to_card_count
+from ganger.interpreting.workloads.jobs.ownership import namespaces_in
+from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.objects import is_kind_read
+from ganger.interpreting.workloads.read_scope import (
     describe_unreadable,
     is_listing_forbidden,
     recorded_namespaces,
     unreadable_kinds,
 )
-from ganger.domain.workloads.undeclared_kinds import job_kinds_in
-from ganger.history.gaps import asking_about_moment, describe_gaps_at
-from ganger.history.lookup.jobs import all_jobs
-from ganger.history.times.moments import Moment
-from ganger.history.times.present import present_time
+from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.answer.present_wait import may_have_run, present_wait_of
 from ganger.why.case.case import Case

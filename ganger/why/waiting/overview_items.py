@@ -5,11 +5,11 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.describing.figures import LogMoment, ObjectRef
-from ganger.domain.findings.finding import Outlook
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.shown import JobCounts, ShownFinding
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import by_count, count_noun, first_few, guessed_gpu_shares_note
+from ganger.interpreting.describing.figures import LogMoment, ObjectRef
+from ganger.interpreting.findings.finding import Outlook
+from ganger.interpreting.findings.shown import JobCounts, ShownFinding
 
 UNTESTED_NEXT_RUNS: Final = "ganger did not test the next runs of CronJobs: ask `ganger why cronjob/NAME`."
 

@@ -6,7 +6,6 @@ Source: Kubernetes 1.37, persistentvolume (syncClaim) and pvcprotection.
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ganger.domain.admission.claims.volume_claims import default_storage_class_name
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
@@ -27,6 +26,7 @@ from ganger.domain.volumes.supply import (
     find_volume_mismatch,
     prebound_volume,
 )
+from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller, existing_manifest
 

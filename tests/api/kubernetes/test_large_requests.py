@@ -9,12 +9,12 @@ import pytest
 from ganger.api.bodies import MAX_BODY_BYTES, SMALL_BODY_BYTES
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, _parse_patch
 from ganger.api.kubernetes.strategic_merge import MAX_SAME_KEY
-from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.core import Pod
-from ganger.domain.admission.api_types.go_types import WrongTypes
-from ganger.domain.admission.api_types.scheduling import Workload
 from ganger.domain.errors import AlreadyExists, FieldError, Invalid
 from ganger.domain.kube.kinds import POD
+from ganger.interpreting.admission import faults
+from ganger.interpreting.admission.api_types.core import Pod
+from ganger.interpreting.admission.api_types.go_types import WrongTypes
+from ganger.interpreting.admission.api_types.scheduling import Workload
 from ganger.worker.prepared_admission import PreparedAdmission
 from support.objects.build import node, pod
 from support.running.api_world import NODES, PODS, SCHEDULING, Api

@@ -1,8 +1,8 @@
 import pytest
 
 from ganger.api.kubernetes.listing import matches_field_selector, parse_field_selector, parse_label_selector
-from ganger.domain.admission.label_selectors import matches_labels
 from ganger.domain.errors import BadRequest
+from ganger.interpreting.admission.label_selectors import matches_labels
 
 LABELS = {"app": "trainer", "rack": "7", "ganger.dev/queue": "a"}
 

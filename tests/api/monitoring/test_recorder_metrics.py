@@ -18,7 +18,7 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
-from ganger.domain.findings.finding import Outlook
+from ganger.interpreting.findings.finding import Outlook
 from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.background_verifier import BackgroundVerifier

@@ -4,8 +4,8 @@ import pytest
 
 from ganger.api.pages.formatting import shorten_gpu_amounts
 from ganger.cli.main import run
-from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Audience
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.api.pages.report import ROWS_PER_PAGE, gpu_chart
-from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.interpreting.gpus.cards import CARD
 from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.sources.reading.files import open_file_source

@@ -8,7 +8,7 @@ from fastapi.testclient import TestClient
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from support.objects.build import node, pod
 from support.objects.job_objects import TEMPLATE, batch_job, owned

@@ -8,10 +8,10 @@ from hypothesis import strategies as st
 
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.workloads.lives.runs import Activity, length_of
 from ganger.history.excerpt import Excerpt
+from ganger.interpreting.workloads.lives.runs import Activity, length_of
 from ganger.report.projection import build_projection
 from support.objects.build import node, pod
 from support.running.observed import observed

@@ -11,7 +11,7 @@ from ganger.audit.story.past_job import PastCases
 from ganger.audit.story.rivals import rivals_in_kueue
 from ganger.audit.story.story import build_story_page
 from ganger.cli.main import run
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.history.excerpt import Excerpt
 from ganger.store.engine import open_store
 from ganger.testing.manifests import GPU

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from support.objects.build import node
 from support.objects.job_objects import TEMPLATE, new_job, owned

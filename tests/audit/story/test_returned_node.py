@@ -3,7 +3,7 @@
 from random import Random
 
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -1,7 +1,7 @@
 """A story does not show a preemption that was called off as an eviction."""
 
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.store.log import EventLog
 from support.running.staged_failures import StagedFailures

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.audit.story.story import build_story_page
-from ganger.domain.findings.phrase import Ref, always_visible
+from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.history.excerpt import Excerpt
 from ganger.testing.manifests import configuration
 from support.objects.build import group, node, pod

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 import ganger
 from ganger.cli.agents.views import why_result_fields
 from ganger.cli.text.why import render_why
-from ganger.domain.describing.operations import join_changes
-from ganger.domain.findings.changes import Action, Blame, Change, FieldChange
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.interpreting.describing.operations import join_changes
+from ganger.interpreting.findings.changes import Action, Blame, Change, FieldChange
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.shown_changes import render_changes, render_operation
 from support.paths import REPO

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from ganger.cli.console import StderrDisplay
-from ganger.domain.admission.documents import read_documents
+from ganger.interpreting.admission.documents import read_documents
 from ganger.tables.object_output import format_json_or_yaml
 from support.objects.build import node, pod
 

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.describing.figures import Cause, CauseKind
 from ganger.history.wait import current_wait_and_competitors
+from ganger.interpreting.describing.figures import Cause, CauseKind
 from ganger.testing.manifests import (
     Manifest,
     composite,

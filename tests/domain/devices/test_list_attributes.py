@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.errors import Invalid
 from ganger.domain.kube.kinds import RESOURCE_SLICE
-from ganger.domain.workloads.trimming.claim_fields import trim_claim_object
+from ganger.interpreting.workloads.trimming.claim_fields import trim_claim_object
 from support.objects.devices import (
     DRIVER,
     Manifest,

@@ -15,8 +15,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from ganger.domain.admission.configuration.read import read_configuration
-from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.errors import Invalid, PluginError
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
@@ -28,6 +26,8 @@ from ganger.domain.nodes.plugins.installed import install
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.interpreting.admission.configuration.read import read_configuration
+from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.replay.replay import replay
 from ganger.store.engine import Store
 from ganger.testing.actions import Action, perform

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.queue import LastOutcome
+from ganger.interpreting.describing.figures import VerdictKind
 from ganger.worker.object_views import as_api_object
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.memory_clusters import MemoryCluster

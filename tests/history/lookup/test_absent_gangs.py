@@ -10,10 +10,10 @@ from ganger.api.access import UserAccess, job_rights
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.state.gating import GANG_NAME
-from ganger.domain.workloads.gang_systems.kai import KAI_GROUP
-from ganger.domain.workloads.gang_systems.kueue import GROUP_NAME
-from ganger.domain.workloads.gang_systems.volcano import VOLCANO_GROUP
 from ganger.history.times.moments import resolve_moment
+from ganger.interpreting.workloads.gang_systems.kai import KAI_GROUP
+from ganger.interpreting.workloads.gang_systems.kueue import GROUP_NAME
+from ganger.interpreting.workloads.gang_systems.volcano import VOLCANO_GROUP
 from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.targets import NameQuery
 from ganger.whatif.deleted_jobs import delete_from_fork

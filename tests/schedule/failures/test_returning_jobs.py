@@ -2,12 +2,12 @@
 
 import pytest
 
-from ganger.domain.describing.next_try import _describe_why_ahead_in_queue
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.interpreting.describing.next_try import _describe_why_ahead_in_queue
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget

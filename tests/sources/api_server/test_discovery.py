@@ -3,14 +3,14 @@
 import pytest
 
 from ganger.domain.kube.kinds import KINDS, POD_GROUP, RESOURCE, STORAGE, Kind
-from ganger.domain.workloads.needed_kinds import (
+from ganger.interpreting.workloads.needed_kinds import (
     ALWAYS_SERVED_KINDS,
     BUILT_IN,
     GROUPS,
     needed_kinds,
     optional_resources,
 )
-from ganger.domain.workloads.read_kinds.policies import ADMISSION_POLICIES
+from ganger.interpreting.workloads.read_kinds.policies import ADMISSION_POLICIES
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry

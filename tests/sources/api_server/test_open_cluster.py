@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS
-from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.interpreting.workloads.needed_kinds import BUILT_IN
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
 from ganger.sources.api_server.opening import open_live_cluster_source

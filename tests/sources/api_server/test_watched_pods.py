@@ -8,7 +8,7 @@ import pytest
 
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Keep, NotUnderstood, Payload, PodAdded
-from ganger.domain.observing.observer import Observation, Observer
+from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.sources.api_server.watches import parse_pod_watch_line
 from support.api_servers.scripted_api_server import recorded_body
 from support.running.observed import FOREIGN, RECORDINGS, read_changes

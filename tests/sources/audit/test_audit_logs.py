@@ -22,10 +22,10 @@ from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ClusterObserved, Event, PodAdded, PodGroupAdded, VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.times.moments import resolve_moment
+from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.sources.reading.audit_logs import open_audit_log
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally

@@ -3,8 +3,8 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.domain.workloads.gang_systems.registry import ADAPTERS
-from ganger.domain.workloads.registry import READ_KINDS
+from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
+from ganger.interpreting.workloads.registry import READ_KINDS
 
 RESOURCES: Final = tuple(
     sorted(

@@ -20,7 +20,7 @@ from urllib.parse import parse_qsl, urlsplit
 import yaml
 
 from ganger.domain.kube.kinds import CLAIM_KINDS
-from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.interpreting.workloads.needed_kinds import BUILT_IN
 from ganger.sources.api_server.lists import Collection
 from support.paths import DATA
 

@@ -8,8 +8,8 @@ from collections import Counter, deque
 from concurrent.futures import Future
 from typing import NamedTuple
 
-from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.interpreting.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.schedule.api_requests import ServerAnswer, no_response_placeholder
 from ganger.worker.clocks import VirtualClock
 from support.objects.build import VIRTUAL_START_US

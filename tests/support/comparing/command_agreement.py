@@ -8,17 +8,17 @@ from typing import NamedTuple
 from prometheus_client.parser import text_string_to_metric_families
 
 from ganger.api.monitoring.job_metrics import JobMetrics
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import to_card_count
-from ganger.domain.gpus.counts import total_gpus
-from ganger.domain.job_life import JobState
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.snapshots.codec import copy_state
-from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
-from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.history.lookup.jobs import all_jobs, top_level_job_of
 from ganger.history.timeline import MIN_POINTS, build_timeline
+from ganger.interpreting.gpus.cards import to_card_count
+from ganger.interpreting.gpus.counts import total_gpus
+from ganger.interpreting.job_life import JobState
+from ganger.interpreting.workloads.jobs.reader import is_active
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.read_scope import SNAPSHOT_SOURCES
+from ganger.interpreting.workloads.reporters.kubelet import container_reports
 from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 from ganger.report.job_index import JOB_CREATOR_KINDS
 from ganger.report.projection import build_projection

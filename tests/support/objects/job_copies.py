@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.job_view import JobView
 from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest
 

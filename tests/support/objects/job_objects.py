@@ -1,6 +1,6 @@
 """The objects of jobs in the namespace `team`, and the Pods that their controllers make."""
 
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.jobs.registry import READER_OF
 from support.questions.creating import CREATED, spec_of, thing
 
 TEMPLATE = {"spec": spec_of({"cpu": "1"})}

@@ -3,8 +3,8 @@
 from typing import NamedTuple
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.workloads.jobs.pods_of_jobs import with_domain_affinity
-from ganger.domain.workloads.jobs.reader import ExclusivePlacement
+from ganger.interpreting.workloads.jobs.pods_of_jobs import with_domain_affinity
+from ganger.interpreting.workloads.jobs.reader import ExclusivePlacement
 from ganger.testing.manifests import Manifest, pod
 
 RACK = "example.com/rack"

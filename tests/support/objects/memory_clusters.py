@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from ganger.domain.describing.kube_events import KubeEvent
+from ganger.interpreting.describing.kube_events import KubeEvent
 from ganger.testing.lines import Lines, lines_of
 from ganger.testing.memory_cluster import MemoryCluster as MemoryCluster
 from ganger.testing.memory_cluster import decide_ignoring_queue_state

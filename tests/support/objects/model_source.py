@@ -7,16 +7,16 @@ import ast
 import inspect
 import re
 
-from ganger.domain.admission.api_types import core, meta, scheduling
-from ganger.domain.admission.api_types.structs import fields_of
-from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD
+from ganger.interpreting.admission.api_types import core, meta, scheduling
+from ganger.interpreting.admission.api_types.structs import fields_of
+from ganger.interpreting.admission.rules_by_kind import RULES
 
 MODELLED_KINDS = {kind.name: kind for kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD, POD, NODE)}
 
 _MODULES = (meta, core, scheduling)
 _PLAIN_BASES = ("Struct", "SchedulingStruct", "Empty", "Object")
-_HEADER = '''"""The models of admission's structs in `domain/admission/api_types/`.
+_HEADER = '''"""The models of admission's structs in `ganger/interpreting/admission/api_types/`.
 
 This file is generated. Edit the structs, and run `pytest tests/models --rewrite-golden`.
 """

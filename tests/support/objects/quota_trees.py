@@ -1,7 +1,7 @@
 """Builds the input of the model of Kueue. Each queue has a LocalQueue of its name in the namespace `team`."""
 
-from ganger.domain.quota.admission import AdmissionPredictor
-from ganger.domain.quota.objects import (
+from ganger.interpreting.quota.admission import AdmissionPredictor
+from ganger.interpreting.quota.objects import (
     ClusterQueue,
     Cohort,
     FlavorResource,
@@ -14,7 +14,7 @@ from ganger.domain.quota.objects import (
     ResourceFlavor,
     ResourceGroup,
 )
-from ganger.domain.quota.tree import QuotaTree
+from ganger.interpreting.quota.tree import QuotaTree
 
 GPU = FlavorResource("h100", "gpu")
 

@@ -3,8 +3,8 @@
 import msgspec
 
 from ganger.domain.log import events as ev
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.jobs.summaries import parse_and_summarize_job
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.jobs.summaries import parse_and_summarize_job
 from ganger.testing.manifests import pod
 
 

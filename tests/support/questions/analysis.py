@@ -2,8 +2,8 @@
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.phrase import Audience
 from ganger.store.branch import Branch
 from ganger.testing.memory_log import MemoryLog
 from ganger.why.answer.conclusions import Conclusions, build_explanation

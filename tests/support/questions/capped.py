@@ -24,8 +24,8 @@ from fastapi.testclient import TestClient
 from ganger.api.clusters import Clusters
 from ganger.cli.main import run
 from ganger.cli.source.backends import open_for_reading
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.workloads.jobs.job_view import JobView, view_of
 from ganger.questions import observing
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.testing.manifests import configuration

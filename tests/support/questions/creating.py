@@ -2,8 +2,8 @@
 
 from contextlib import contextmanager
 
-from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.finding import Stage
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from support.running.observed import added, observed

@@ -1,7 +1,7 @@
 """The history of an object in words, as `ganger history` gets it."""
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.history import HistoryEntry
 from ganger.questions.history_question import HistoryQuestion, read_entry_page

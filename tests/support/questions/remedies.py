@@ -2,8 +2,8 @@
 
 from functools import partial
 
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.finding import Remedy
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.remedies.job_search import other_job_of, search_changes_on

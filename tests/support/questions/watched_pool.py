@@ -1,6 +1,6 @@
 """A recorded pool of three nodes, and a job that needs all of them."""
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.testing.manifests import GPU
 from ganger.why.question import search_budget, why_job
 from support.objects.job_objects import new_job, owned

@@ -102,7 +102,11 @@ def remedy_sources(checkout: Path) -> list[str]:
     """Return the texts of the modules in `checkout` that can make remedies."""
     folders = ("domain", "ganger/why", "live", "queries")  # the last two are those of earlier releases
     paths = (path for each in folders for path in checkout.glob(f"{each}/**/*.py"))
-    return [path.read_text() for path in paths if not path.is_relative_to(checkout / "domain/admission")]
+    return [
+        path.read_text()
+        for path in paths
+        if not path.is_relative_to(checkout / "ganger/interpreting/admission")
+    ]
 
 
 def remedy_kinds(checkout: Path) -> set[str]:

@@ -6,8 +6,8 @@ from ganger.advising.adviser import Adviser
 from ganger.advising.logged_advice import decode_advice
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ALL_ADVICE, Advised
-from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.needed_kinds import is_needed_kind
+from ganger.interpreting.observing.observer import Observation
+from ganger.interpreting.workloads.needed_kinds import is_needed_kind
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import Store
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock

@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from ganger.domain.log.events import Event, Keep
-from ganger.domain.observing.observer import Change, Observation
-from ganger.domain.workloads.needed_kinds import is_needed_kind
+from ganger.interpreting.observing.observer import Change, Observation
+from ganger.interpreting.workloads.needed_kinds import is_needed_kind
 from ganger.record.writer import RecordWriter
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock

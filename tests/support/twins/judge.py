@@ -6,8 +6,8 @@ than in the twin, `why` must name the change, and `changes` the victim. Otherwis
 The runs are played forwards, with no code of `ganger/why/`. But the players are mostly ganger's own models:
 
 - Its simulator is the scheduler, the kubelets, the controllers of claims, and the API server for their kinds.
-- `pod_admission.py` adds the admission plugins, with the arithmetic of `domain/creation/`.
-- `kueue.py` writes the decisions of `domain/quota/`. It has no finalizers, timeouts or backoffs.
+- `pod_admission.py` adds the admission plugins, with the arithmetic of `ganger/interpreting/creation/`.
+- `kueue.py` writes the decisions of `ganger/interpreting/quota/`. It has no finalizers, timeouts or backoffs.
 
 So the judge cannot see a fault that is in these models; the recordings of real clusters test them. Nothing
 plays the programs of `topics/unplayed.yaml`, services, images, or the deletion of a namespace with its
@@ -19,7 +19,7 @@ from contextlib import closing
 import msgspec
 
 from ganger.changes.listing import list_changes
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.why.question import search_budget, why_job
 from support.stores.empty_store import open_new_store
 from support.twins.play import Start, starts_once_taken_back

@@ -3,12 +3,12 @@
 from msgspec.structs import replace
 
 from ganger.domain.kube.resources import to_quantity
-from ganger.domain.quota.admission import AdmissionPredictor
-from ganger.domain.quota.cycles import run_until_settled
-from ganger.domain.quota.stop_reasons import cluster_queue_stop_reasons
-from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.workloads.queues.kueue.reading import kueue_reading
-from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
+from ganger.interpreting.quota.admission import AdmissionPredictor
+from ganger.interpreting.quota.cycles import run_until_settled
+from ganger.interpreting.quota.stop_reasons import cluster_queue_stop_reasons
+from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
+from ganger.interpreting.workloads.queues.kueue.topology import TopologyRoom
 from support.stopped_jobs.cluster import name_of, timestamp, uid_of
 from support.stopped_jobs.jobs import KUEUE, preemption_message
 from support.twins.cluster import Unplayable

@@ -2,18 +2,18 @@
 
 from collections import Counter
 
-from ganger.domain.creation.defaults import with_pod_defaults
-from ganger.domain.creation.limit_ranges import broken_bounds
-from ganger.domain.creation.pod_security import pod_security_violations
-from ganger.domain.creation.quotas import (
+from ganger.domain.errors import Forbidden
+from ganger.domain.kube.resources import to_quantity
+from ganger.interpreting.creation.defaults import with_pod_defaults
+from ganger.interpreting.creation.limit_ranges import broken_bounds
+from ganger.interpreting.creation.pod_security import pod_security_violations
+from ganger.interpreting.creation.quotas import (
     base_resource_name,
     containers_missing_resources,
     hard_limits,
     is_pod_in_quota_scope,
     pod_quota_usage,
 )
-from ganger.domain.errors import Forbidden
-from ganger.domain.kube.resources import to_quantity
 from support.stopped_jobs.cluster import name_of
 from support.week.cluster import is_active
 

@@ -2,9 +2,9 @@
 
 from ganger.domain.kube.kinds import EVENT
 from ganger.domain.log.events import ClusterObserved, KindListed
-from ganger.domain.observing.observer import Observer
-from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.needed_kinds import listed_kind_name
+from ganger.interpreting.observing.observer import Observer
+from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.needed_kinds import listed_kind_name
 from ganger.record.writer import RecordWriter
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.clocks import VirtualClock

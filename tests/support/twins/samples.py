@@ -11,11 +11,11 @@ from typing import NamedTuple
 import yaml
 
 from ganger.domain.kube import kinds
-from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
-from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
-from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST
-from ganger.domain.workloads.registry import READ_KINDS
+from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
+from ganger.interpreting.workloads.jobs.registry import READERS
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS
+from ganger.interpreting.workloads.read_kinds.gang_queues import BIND_REQUEST
+from ganger.interpreting.workloads.registry import READ_KINDS
 
 RECORDED_KINDS = (*kinds.KINDS, *(each.kind for each in (*READ_KINDS, AUTOSCALER_STATUS)))
 _KINDS_OF_JOBS = (

@@ -8,7 +8,7 @@ from itertools import product
 import msgspec
 import pytest
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.testing.manifests import GPU
 from ganger.why.blame import undo_search

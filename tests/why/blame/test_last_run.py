@@ -7,11 +7,11 @@ from copy import deepcopy
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.workloads.user_job_kinds import parse_job_kinds
+from ganger.interpreting.workloads.user_job_kinds import parse_job_kinds
 from ganger.testing.manifests import GPU
 from ganger.why.blame.last_run import changes_since_last_run, undo_job_changes
 from ganger.why.blame.search import blame_of

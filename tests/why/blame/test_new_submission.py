@@ -4,7 +4,7 @@ import pytest
 
 import ganger
 from ganger.changes.listing import list_changes
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.why.question import search_budget, why_job
 from support.paths import DATA
 from support.twins.backlog import Backlog, node, sample

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import GPU, node, pod
 from ganger.why.answer.shown_changes import change_lines, render_operation

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.changes.listing import list_changes
 from ganger.cli.text.why import render_why
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.why.question import search_budget, why_job
 from ganger.worker.clocks import VirtualClock

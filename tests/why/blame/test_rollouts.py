@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.changes.listing import list_changes
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.testing.manifests import node, pod
 from ganger.why.question import search_budget, why_job

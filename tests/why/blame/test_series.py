@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.why.blame.series import series_of
 
 

@@ -10,7 +10,7 @@ from ganger.changes.listing import list_changes
 from ganger.cli.agents.views import changes_result_fields
 from ganger.cli.console import Screen
 from ganger.cli.text.operations import render_one_operation, render_operations
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.why.question import search_budget, why_job
 from ganger.worker.clocks import VirtualClock

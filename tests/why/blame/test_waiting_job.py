@@ -4,7 +4,7 @@ import pytest
 
 from ganger.changes.listing import list_changes
 from ganger.changes.wording import ChangesWording, in_listed_order
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.testing.manifests import GPU
 from ganger.why.question import search_budget, why_job
 from support.suite.rounds import SIZE

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.why.case.cron_schedules import next_run_time
 
 SATURDAY = parse_rfc3339("2026-03-28T12:00:00Z")

@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import pytest
 
 from benchmarks.kueue_sweep import write_sweep
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.quota.cycles import QuotaCycles
-from ganger.domain.quota.tree import QuotaTree
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
+from ganger.interpreting.quota.cycles import QuotaCycles
+from ganger.interpreting.quota.tree import QuotaTree
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.scheduling.no_room import PodsDoNotFitCheck
 from ganger.why.question import why_job

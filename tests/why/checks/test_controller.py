@@ -7,7 +7,7 @@ import pytest
 
 from ganger.cli.main import run
 from ganger.domain.errors import NotFound
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally

@@ -2,10 +2,10 @@
 
 import pytest
 
-from ganger.domain.creation.pod_security import ENFORCE_LABEL
-from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
-from ganger.domain.findings.finding import Effect
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.phrase import Audience
+from ganger.interpreting.creation.pod_security import ENFORCE_LABEL
+from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE
+from ganger.interpreting.findings.finding import Effect
 from support.questions.asking import answer
 from support.questions.creating import CREATED, case_of, creation_findings, job, spec_of, thing
 

@@ -7,14 +7,14 @@ from random import Random
 
 import pytest
 
-from ganger.domain.creation.pod_security import ENFORCE_LABEL, pod_security_violations
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.workloads.creation.refusals import parse_creation_refusal
-from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
-from ganger.domain.workloads.validation.batch_rules import cron_time_zone_faults
-from ganger.domain.workloads.validation.manifest_faults import manifest_faults
+from ganger.interpreting.creation.pod_security import ENFORCE_LABEL, pod_security_violations
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
+from ganger.interpreting.workloads.jobs.registry import READER_OF
+from ganger.interpreting.workloads.read_kinds.field_selection import pick_declared_fields
+from ganger.interpreting.workloads.validation.batch_rules import cron_time_zone_faults
+from ganger.interpreting.workloads.validation.manifest_faults import manifest_faults
 from ganger.whatif.apply_manifests import validate_update
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.why.trial.editing import read_only_kind_of_manifest

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.phrase import Audience
+from ganger.interpreting.findings.finding import Quoted
 from ganger.why.case.message_causes import names_cause
 from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, pod

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from ganger.domain.findings.endless_jobs import RESTART_POLICY_ADVICE
-from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
-from ganger.domain.quota.volcano import proportion_shares
+from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE
+from ganger.interpreting.quota.gang_queues import GangQueue, GangQueues, QueuedGang
+from ganger.interpreting.quota.volcano import proportion_shares
 from ganger.quota.gang_queues import kai_queues, volcano_queues
 from support.paths import DATA
 from support.questions.asking import answer, case_of, codes

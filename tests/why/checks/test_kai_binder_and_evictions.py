@@ -7,7 +7,7 @@ from io import BytesIO
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.phrase import Audience
 from ganger.history.lookup.jobs import all_jobs
 from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log

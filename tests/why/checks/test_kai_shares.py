@@ -6,8 +6,8 @@ from fractions import Fraction
 
 import pytest
 
-from ganger.domain.quota.gang_queues import GangQueue
-from ganger.domain.quota.kai import divide_among_siblings
+from ganger.interpreting.quota.gang_queues import GangQueue
+from ganger.interpreting.quota.kai import divide_among_siblings
 from ganger.quota.gang_queues import kai_queues
 from support.paths import DATA
 from support.questions.asking import answer, case_of, codes

@@ -101,7 +101,7 @@ def test_job_using_quota_is_flagged_if_none_of_its_pods_runs(phase):
 
 
 def test_why_reports_when_admission_simulation_hits_its_step_limit(monkeypatch):
-    monkeypatch.setattr("ganger.domain.quota.cycles.MOST_STEPS", -1)
+    monkeypatch.setattr("ganger.interpreting.quota.cycles.MOST_STEPS", -1)
     told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
     assert told.admission is None
     assert any("ganger stopped before" in each.text for each in told.findings)

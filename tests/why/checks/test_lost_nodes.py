@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import deleted_nodes_with_pods
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
 from ganger.why.question import why_job

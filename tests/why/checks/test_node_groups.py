@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience
-from ganger.domain.findings.shown import render_finding
+from ganger.domain.kube.phrase import Audience
+from ganger.interpreting.findings.shown import render_finding
 from ganger.testing.manifests import pod
 from ganger.why.checks.runner import findings_of
 from support.commands.cli_world import Ganger

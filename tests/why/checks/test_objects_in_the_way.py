@@ -7,7 +7,7 @@ import re
 import msgspec
 import pytest
 
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.phrase import Audience
 from ganger.why.question import why_job
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, new_job, owned

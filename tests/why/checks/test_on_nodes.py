@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import render_finding
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.interpreting.findings.shown import render_finding
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from support.running.observed import added, observed

@@ -5,11 +5,11 @@ import json
 import msgspec
 import pytest
 
-from ganger.domain.findings.phrase import Audience
-from ganger.domain.workloads.jobs.operators import OPERATORS, WATCHED
-from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
-from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
+from ganger.domain.kube.phrase import Audience
+from ganger.interpreting.workloads.jobs.operators import OPERATORS, WATCHED
+from ganger.interpreting.workloads.jobs.readers.apps import DeploymentReader
+from ganger.interpreting.workloads.jobs.registry import READERS
+from ganger.interpreting.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.sources.reading.dump_writer import write_dump
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally

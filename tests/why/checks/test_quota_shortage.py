@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, deciding_rows
-from ganger.domain.findings.shortage import Horizon
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.quota_shortage import QuotaHolder, QuotaRow, deciding_rows
+from ganger.interpreting.findings.shortage import Horizon
 from ganger.why.checks.runner import findings_of
 from support.objects.busy_clusters import TEAMS, BusyCluster
 from support.questions.asking import case_of

@@ -5,15 +5,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
-from ganger.domain.describing.event_summaries import summarize_event
-from ganger.domain.describing.queue_listing import list_queue
-from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
+from ganger.interpreting.describing.event_summaries import summarize_event
+from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.schedule.status_reporter import NewReservations
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, SLICE_LAYERS
+from ganger.interpreting.workloads.trimming.declaration import ADMISSION_GATES, SLICE_LAYERS
 from support.paths import DATA
 from support.questions.asking import answer, codes
 

@@ -4,14 +4,14 @@ import pytest
 
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
 from ganger.cli.text.why import render_why
-from ganger.domain.describing.setbacks import describe_rejection_or_pause
-from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube import messages
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.stored_manifests import TASK_MINIMUMS
+from ganger.interpreting.describing.setbacks import describe_rejection_or_pause
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget

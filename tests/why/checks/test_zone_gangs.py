@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.volumes.topology import ZONE
-from ganger.domain.workloads.read_kinds.published_policy import POLICY, policy_annotation
+from ganger.interpreting.workloads.read_kinds.published_policy import POLICY, policy_annotation
 from ganger.testing.manifests import node, pod
 from support.questions.asking import answer
 from support.real_cluster.cluster import gang_labels

@@ -6,12 +6,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from ganger.domain.describing.figures import EntityAhead, Figures, OnNode, Reason, VerdictKind
 from ganger.domain.kube.messages import GATED_MESSAGE, NO_VICTIMS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.interpreting.describing.figures import EntityAhead, Figures, OnNode, Reason, VerdictKind
 from ganger.why.answer.explanation import explanation_at_level
 from support.objects.build import GPU, VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 from support.questions.analysis import analysis_of

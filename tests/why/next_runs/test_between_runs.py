@@ -5,7 +5,7 @@ from copy import deepcopy
 import pytest
 from msgspec import UNSET
 
-from ganger.domain.findings.finding import Outlook
+from ganger.interpreting.findings.finding import Outlook
 from ganger.why.answer.headline import secondary_findings
 from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod

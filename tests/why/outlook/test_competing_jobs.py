@@ -1,6 +1,6 @@
 """The jobs that wait for the same nodes, in the order in which they are tried."""
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.why.checks.runner import findings_of
 from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for
 from support.objects.build import node

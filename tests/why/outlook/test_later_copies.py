@@ -1,6 +1,6 @@
 """Which Pods are left on a copy of the cluster after the running jobs have ended."""
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.why.outlook.later_copies import copy_after_running_jobs, users_of_nodes
 from support.objects.build import node
 from support.objects.small_jobs import running_job, service, stalled_job, waiting_job

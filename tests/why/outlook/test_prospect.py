@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Outlook
+from ganger.interpreting.findings.finding import Outlook
 from ganger.why.checks.runner import findings_of
 from ganger.why.outlook.prospect import prospect_of
 from support.objects.build import node

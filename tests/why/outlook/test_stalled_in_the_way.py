@@ -2,8 +2,8 @@
 
 import pytest
 
-from ganger.domain.findings.finding import Fix
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.finding import Fix
 from ganger.why.checks.runner import findings_of
 from ganger.why.outlook.stalled_in_the_way import why_job_never_ends, with_stalled_jobs_in_the_way
 from support.objects.build import node

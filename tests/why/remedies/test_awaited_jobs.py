@@ -4,7 +4,7 @@ from itertools import combinations
 
 import pytest
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from support.objects.build import node
 from support.objects.small_jobs import running_job, waiting_job
 from support.questions.asking import answer

@@ -8,8 +8,8 @@ import pytest
 
 from ganger.cli.main import run
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import open_store

@@ -6,9 +6,9 @@ from copy import deepcopy
 
 import pytest
 
-from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.testing.manifests import GPU
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store, open_store

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.cli.text.why import render_why
-from ganger.domain.findings.edits import PutObject
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.findings.edits import PutObject
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import combine_remedies
 from ganger.why.counterfactuals.trials import needed_parts

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
 from ganger.why.counterfactuals.search_budget import SearchBudget

@@ -5,11 +5,11 @@ import json
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.findings.edits import ChangeObject, DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
-from ganger.domain.findings.harm import ranked_remedies
-from ganger.domain.findings.phrase import Audience
-from ganger.domain.findings.remedy_kinds import Fix, Harm, RemedyKind
+from ganger.domain.kube.phrase import Audience
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject
+from ganger.interpreting.findings.finding import Effect, Finding, Loss, Remedy
+from ganger.interpreting.findings.harm import ranked_remedies
+from ganger.interpreting.findings.remedy_kinds import Fix, Harm, RemedyKind
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from ganger.why.answer.shown_remedies import render_remedies

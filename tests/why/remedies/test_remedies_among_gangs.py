@@ -6,8 +6,8 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, PutObject
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, PutObject
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.why.counterfactuals.cordons import remove_cordon

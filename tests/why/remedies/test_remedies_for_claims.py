@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS, RESOURCE_CLAIM_TEMPLATE
+from ganger.domain.kube.phrase import Audience
 from ganger.store.engine import Store, open_store
 from ganger.testing.manifests import Manifest, group, node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.phrase import Audience
 from ganger.simulate.scenarios import Scenario, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.why.counterfactuals.search_budget import SearchBudget

@@ -3,12 +3,12 @@
 import pytest
 
 from ganger.audit.story.story import build_story_page
-from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
-from ganger.domain.observing.observer import Observer
 from ganger.history.excerpt import Excerpt
+from ganger.interpreting.gpus.cards import CARD
+from ganger.interpreting.observing.observer import Observer
 from ganger.why.question import why
 from ganger.why.waiting import many_jobs
 from ganger.why.waiting.by_cause import JobsByCause

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from ganger.cli.text.overview import render_unstarted_jobs
-from ganger.domain.gpus.cards import CARD
 from ganger.domain.state.state import State
+from ganger.interpreting.gpus.cards import CARD
 from ganger.why.case.job_gpus import gpu_counter_for
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.overview import unstarted_jobs_overview

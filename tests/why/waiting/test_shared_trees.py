@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from ganger.domain.gpus.cards import CARD
+from ganger.interpreting.gpus.cards import CARD
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.paths import DATA

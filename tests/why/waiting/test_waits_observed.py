@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.history.timeline import build_timeline
+from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.why.answer.explanation import Explanation
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why

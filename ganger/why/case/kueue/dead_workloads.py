@@ -10,18 +10,18 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import is_pod_list_trustworthy
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
-from ganger.domain.workloads.queues.kueue.reading import quota_objects
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.objects import find_manifest
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.read_scope import has_unreadable
-from ganger.domain.workloads.reporters.kubelet import container_reports
+from ganger.interpreting.quota.objects import KueueWorkload, QuotaObjects
+from ganger.interpreting.workloads.jobs.job_view import JobView, view_of
+from ganger.interpreting.workloads.queues.kueue.reading import quota_objects
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.read_scope import has_unreadable
+from ganger.interpreting.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import (
     LONGEST_REPLACEMENT_US,

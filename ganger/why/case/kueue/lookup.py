@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 
 if TYPE_CHECKING:

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS, to_int64_or_text
-from ganger.domain.quota.answers import FitGrade, FlavorGrade
-from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
-from ganger.domain.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.quota.answers import FitGrade, FlavorGrade
+from ganger.interpreting.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
+from ganger.interpreting.workloads.read_kinds.kueue import RESOURCE_FLAVOR
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.kueue.queued_workload import QueuedWorkload

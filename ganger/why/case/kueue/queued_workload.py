@@ -7,14 +7,22 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.quota.admission import AdmissionPredictor
-from ganger.domain.quota.answers import Admission, FitGrade, FlavorGrade, QueueStop, ResourceGrade, Settlement
-from ganger.domain.quota.cycles import run_until_settled
-from ganger.domain.quota.objects import (
+from ganger.domain.state.objects import Group, Pod
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.quota.admission import AdmissionPredictor
+from ganger.interpreting.quota.answers import (
+    Admission,
+    FitGrade,
+    FlavorGrade,
+    QueueStop,
+    ResourceGrade,
+    Settlement,
+)
+from ganger.interpreting.quota.cycles import run_until_settled
+from ganger.interpreting.quota.objects import (
     ClusterQueue,
     FlavorResource,
     KueuePodSet,
@@ -22,16 +30,15 @@ from ganger.domain.quota.objects import (
     QuotaNode,
     QuotaObjects,
 )
-from ganger.domain.quota.stop_reasons import cluster_queue_of
-from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
-from ganger.domain.workloads.queues.kueue.reading import kueue_reading, quota_objects
-from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
-from ganger.domain.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.quota.stop_reasons import cluster_queue_of
+from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.reader import JobPart
+from ganger.interpreting.workloads.queues.kueue.job_workloads import workload_of
+from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading, quota_objects
+from ganger.interpreting.workloads.queues.kueue.topology import TopologyRoom
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.dead_workloads import with_overdue_evictions
 from ganger.why.case.kueue.stored import (

@@ -10,16 +10,16 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.describing.contention import overtakes
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.quota.answers import ResourceGrade
-from ganger.domain.quota.objects import KueueWorkload
-from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.domain.workloads.queues.kueue.reading import parse_workload
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.arrivals import LaterArrivals
+from ganger.interpreting.describing.contention import overtakes
+from ganger.interpreting.quota.answers import ResourceGrade
+from ganger.interpreting.quota.objects import KueueWorkload
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.workloads.queues.kueue.reading import parse_workload
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.store.chain import StoredEvent
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.case.kueue.stored import has_finished

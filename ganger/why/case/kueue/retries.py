@@ -3,10 +3,10 @@
 That hides what kept the job from running, so blame and remedies judge the job at Kueue's next try.
 """
 
-from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.state.stored_manifests import parse_time_or
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.reporters.disruptions import may_precede_admission
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.reporters.disruptions import may_precede_admission
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import condition_of, has_finished, stored_workload_manifest

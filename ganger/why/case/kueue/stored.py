@@ -5,9 +5,9 @@ from typing import Any
 
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.objects import find_manifest
-from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.workloads.trimming.declaration import REPLACED_SLICE
 from ganger.why.case.case import Case
 
 
@@ -29,14 +29,14 @@ def workload_of_group(state: State, group: Group) -> dict[str, Any] | None:
     """Return the manifest of the Workload that `group` stands for."""
     if not group.foreign:
         return None
-    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
+    from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
 
     return find_manifest(state, KUEUE_WORKLOAD, group.key.removesuffix(suffixed_gang_key("", "Kueue")))
 
 
 def group_of_workload(state: State, key: str) -> Group | None:
     """Return the group that stands for the Workload `key` in the State."""
-    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
+    from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
 
     group = state.groups.get(suffixed_gang_key(key, "Kueue")) or state.groups.get(key)
     return group if group is not None and group.foreign else None

@@ -1,11 +1,11 @@
 """Determines which running jobs end by themselves."""
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.pod_ends import will_end
-from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
+from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS, readers_in
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job, job_exists
 from ganger.why.checks.common.deadlocks import may_work_with_some_pods

@@ -7,12 +7,12 @@ say that it wants none.
 
 from typing import Final
 
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group
-from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
+from ganger.interpreting.workloads.jobs.reader import is_active
+from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.why.case.case import Case
 from ganger.why.checks.common.job_parts import is_suspended_by_queue, parsed_top_level_job
 
@@ -54,7 +54,7 @@ def _has_members(case: Case, group: Group) -> bool:
 
 def is_abandoned(case: Case, group: Group) -> bool:
     """Whether a PodGroup of Volcano has no owner, and no Pods although those of its namespace were read."""
-    from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
+    from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
 
     gang = VOLCANO_QUEUES.read(case.state, case.manifests_at).gangs.get(group.uid)
     return gang is not None and gang.is_abandoned

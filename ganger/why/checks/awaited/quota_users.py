@@ -5,9 +5,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.gpu_names import count_gpu_devices
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end

@@ -5,22 +5,22 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec import structs
 
-from ganger.domain.findings.codes import Trait
-from ganger.domain.findings.commands import kubectl, kubectl_delete
-from ganger.domain.findings.edits import DeleteObject, Edit
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.headline import sort_headline_first
-from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.job_view import JobView, unshared_root_groups
-from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.jobs.readers.batch import DEFAULT_BACKOFF_LIMIT
-from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.reporters.kubelet import container_reports
+from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.commands import kubectl, kubectl_delete
+from ganger.interpreting.findings.edits import DeleteObject, Edit
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.headline import sort_headline_first
+from ganger.interpreting.workloads.jobs.job_view import JobView, unshared_root_groups
+from ganger.interpreting.workloads.jobs.reader import is_active
+from ganger.interpreting.workloads.jobs.readers.batch import DEFAULT_BACKOFF_LIMIT
+from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.stored import (
     condition_of,

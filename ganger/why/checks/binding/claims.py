@@ -4,14 +4,14 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Finding, Fix
 from ganger.domain.kube.kinds import STORAGE_CLASS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
-from ganger.domain.workloads.reporters.binder import provisioning_failure
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.finding import Effect, Finding, Fix
+from ganger.interpreting.workloads.reporters.binder import provisioning_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import (

@@ -5,10 +5,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.reporters.binder import parse_bind_failure
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy
+from ganger.interpreting.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import (

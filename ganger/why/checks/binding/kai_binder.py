@@ -11,15 +11,15 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.operators import OperatorSignature
-from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, KAI_LAST_START, KAI_POD_GROUP
-from ganger.domain.workloads.reporters.binder import parse_bind_failure
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy
+from ganger.interpreting.workloads.jobs.operators import OperatorSignature
+from ganger.interpreting.workloads.read_kinds.gang_queues import BIND_REQUEST, KAI_LAST_START, KAI_POD_GROUP
+from ganger.interpreting.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.in_the_way import diagnose_obstacle

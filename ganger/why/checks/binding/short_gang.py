@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.findings.finding import Effect, Finding, Fix, Stage
-from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import POD_GROUP
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Stage
 from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import has_pod_controller

@@ -6,18 +6,18 @@ It repeats an Event at most every five minutes, and writes none while the Pod's 
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
-from ganger.domain.workloads.controllers.node_groups import (
+from ganger.interpreting.findings.finding import Quoted
+from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
+from ganger.interpreting.workloads.controllers.node_groups import (
     NodeGroups,
     group_obstacle,
     node_groups_for,
     skip_reason,
 )
-from ganger.domain.workloads.read_kinds.autoscaler_status import NodeGroup, autoscaler_status
-from ganger.domain.workloads.reporters.cluster_autoscaler import (
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import NodeGroup, autoscaler_status
+from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     FAILURE,
     REFUSAL,
     SKIP_REASONS,

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 from msgspec import structs
 
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import OperatorProgress
+from ganger.interpreting.findings.edits import DeleteObject
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.reader import OperatorProgress
 from ganger.why.case.job_edits import delete_jobs_remedy
 from ganger.why.checks.common.pod_faults import untested_remedy
 

@@ -2,12 +2,12 @@
 
 from itertools import takewhile
 
-from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.stops import FAILURES, Stop
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.stops import FAILURES, Stop
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.reporters.kubelet import OOM_KILLED
 from ganger.why.case.case import Case
 from ganger.why.checks.started import failing_containers
 

@@ -3,10 +3,10 @@
 import shlex
 from typing import NamedTuple
 
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.domain.findings.headline import main_detail_of, sort_headline_first
-from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref
-from ganger.domain.findings.remedy_kinds import RemedyKind
+from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref
+from ganger.interpreting.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.interpreting.findings.headline import main_detail_of, sort_headline_first
+from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 

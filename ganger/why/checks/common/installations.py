@@ -5,14 +5,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from ganger.advising.unread_objects import is_pod_list_trustworthy
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import WATCHED, looks_like_operator
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
-from ganger.domain.workloads.read_scope import has_unreadable, lacks_other_namespaces
+from ganger.interpreting.workloads.jobs.operators import WATCHED, looks_like_operator
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.jobs.readers.apps import DeploymentReader
+from ganger.interpreting.workloads.read_scope import has_unreadable, lacks_other_namespaces
 from ganger.why.case.case import Case
 
 _OTHER_PROGRAMS: Final = re.compile(r"scheduler|binder|pod-grouper")

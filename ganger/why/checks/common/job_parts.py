@@ -5,16 +5,16 @@ from functools import reduce
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.findings.commands import kubectl_on_object, kubectl_set_field
-from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.creation.refusals import parse_creation_refusal
-from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
-from ganger.domain.workloads.read_kinds.pod_status import unready_since
+from ganger.interpreting.findings.commands import kubectl_on_object, kubectl_set_field
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.findings.finding import Quoted, Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
+from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
+from ganger.interpreting.workloads.jobs.reader import FieldPath, JobFacts, JobPart
+from ganger.interpreting.workloads.read_kinds.pod_status import unready_since
 from ganger.why.case.case import Case
 
 _QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"

@@ -5,18 +5,18 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from ganger.advising.unread_objects import deleted_nodes_with_pods
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Fix, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube import node_facts
+from ganger.domain.kube.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.lasting_kinds import is_daemon_set
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.reporters import kubelet
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.finding import Fix, Quoted, Remedy
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.worker.cluster import Cluster

@@ -6,14 +6,14 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref
+from ganger.domain.kube.phrase import Phrase, Private, Ref
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.operators import OperatorSignature, looks_like_operator
-from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
+from ganger.interpreting.workloads.jobs.operators import OperatorSignature, looks_like_operator
+from ganger.interpreting.workloads.jobs.reader import JobPart
 from ganger.why.case.case import Case
 from ganger.why.checks.common.in_the_way import diagnose_obstacle
 from ganger.why.checks.common.installations import Installation, installations_in, were_all_pods_read

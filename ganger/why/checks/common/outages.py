@@ -7,10 +7,10 @@ may run outside the cluster, or in a namespace that was not read.
 import re
 from typing import Final, NamedTuple
 
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.workloads.jobs.operators import OperatorSignature
+from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.finding import Fix, Remedy, Stage
+from ganger.interpreting.workloads.jobs.operators import OperatorSignature
 from ganger.why.case.case import Case
 from ganger.why.checks.common.in_the_way import Obstacle, diagnose_obstacle
 from ganger.why.checks.common.installations import Installation, installations_in, were_all_pods_read

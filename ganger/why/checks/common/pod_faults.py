@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.interpreting.findings.remedy_kinds import RemedyKind
+from ganger.interpreting.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import has_failed_part
 

@@ -7,17 +7,17 @@ import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Finding, Fix, Quoted, Remedy, Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import OperatorSignature
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.finding import Finding, Fix, Quoted, Remedy, Stage
+from ganger.interpreting.workloads.jobs.operators import OperatorSignature
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import condition_of, stored_workload_manifest
 from ganger.why.case.message_causes import names_cause

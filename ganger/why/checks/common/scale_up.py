@@ -8,14 +8,14 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.controllers.node_pools import read_node_pools
-from ganger.domain.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers
-from ganger.domain.workloads.read_kinds.events import events_about
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
-from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
-from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
+from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.controllers.node_pools import read_node_pools
+from ganger.interpreting.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers
+from ganger.interpreting.workloads.read_kinds.events import events_about
+from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.interpreting.workloads.reporters import cluster_autoscaler, karpenter
+from ganger.interpreting.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready
 from ganger.why.checks.common.pod_faults import unbound_pods

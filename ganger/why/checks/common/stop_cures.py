@@ -4,12 +4,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from ganger.domain.describing.stop_words import describe_detail, probe_name
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.remedy_kinds import RemedyKind
-from ganger.domain.findings.stops import POD_LIMITS, Stop, StopCause, StopDetail, StopSign
-from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter, kubelet
+from ganger.interpreting.describing.stop_words import describe_detail, probe_name
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.remedy_kinds import RemedyKind
+from ganger.interpreting.findings.stops import POD_LIMITS, Stop, StopCause, StopDetail, StopSign
+from ganger.interpreting.workloads.reporters import cluster_autoscaler, karpenter, kubelet
 from ganger.why.case.case import Case
 
 _FAILURES: Final = (

@@ -6,15 +6,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import Configure
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import Group
-from ganger.domain.workloads.jobs.reader import CreationOrder, is_active
-from ganger.domain.workloads.read_kinds.published_policy import published_policy
+from ganger.interpreting.admission.configuration.write import dump_configuration
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import Configure
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.workloads.jobs.reader import CreationOrder, is_active
+from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check

@@ -5,13 +5,13 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_on_object, kubectl_set_field
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object, kubectl_set_field
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
+from ganger.interpreting.workloads.jobs.reader import JobPart
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job
 from ganger.why.checks.check import Check

@@ -5,21 +5,28 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.stop_words import describe_stop
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.stops import FAILURES, OWN_FAILURES, Stop, StopCause, StopDetail, is_deletion
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.reporters import kubelet
-from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.history.history import newest_event_of
+from ganger.interpreting.describing.stop_words import describe_stop
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
+from ganger.interpreting.findings.stops import (
+    FAILURES,
+    OWN_FAILURES,
+    Stop,
+    StopCause,
+    StopDetail,
+    is_deletion,
+)
+from ganger.interpreting.workloads.jobs.reader import JobFacts, JobPart
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.reporters import kubelet
+from ganger.interpreting.workloads.stops.pod_names import PodNames
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.first_failure import (

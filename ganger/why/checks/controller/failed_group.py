@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.describing.stop_words import describe_stop
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.findings.remedy_kinds import Fix
+from ganger.domain.kube.phrase import Phrase
+from ganger.interpreting.describing.stop_words import describe_stop
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.interpreting.findings.remedy_kinds import Fix
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import describe_failed_pods, has_pod_controller
 from ganger.why.checks.awaited.stalled_jobs import dead_workload_of, deletion_of_all, describe_dead_workload

@@ -3,19 +3,19 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Topic
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.job_indexes import JOB_NAME
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.stored_manifests import creation_time_or
-from ganger.domain.workloads.jobs.reader import JobPart, OperatorProgress
-from ganger.domain.workloads.jobs.readers.ray import RayJobReader, is_ray_head
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.reporters.kubelet import container_reports
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
+from ganger.interpreting.gpus.cards import to_card_count
+from ganger.interpreting.workloads.jobs.reader import JobPart, OperatorProgress
+from ganger.interpreting.workloads.jobs.readers.ray import RayJobReader, is_ray_head
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import total_gpus_of_pods
 from ganger.why.checks.check import Check

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.advising.unread_kinds import find_forbidden_kind, unread_kinds_hint
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Topic
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.workloads.jobs.owners import normalize_kind
+from ganger.domain.kube.phrase import Phrase
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
+from ganger.interpreting.workloads.jobs.owners import normalize_kind
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.checks.check import Check

@@ -5,16 +5,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import WORKLOAD
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.workloads.creation.refusals import parse_creation_refusal
-from ganger.domain.workloads.jobs.group_requests import describe_failed_join
-from ganger.domain.workloads.jobs.job_view import view_of
-from ganger.domain.workloads.jobs.reader import (
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
+from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
+from ganger.interpreting.workloads.jobs.group_requests import describe_failed_join
+from ganger.interpreting.workloads.jobs.job_view import view_of
+from ganger.interpreting.workloads.jobs.reader import (
     CreationOrder,
     JobPart,
     JoinedWorkload,
@@ -22,7 +22,7 @@ from ganger.domain.workloads.jobs.reader import (
     OperatorStatus,
     is_active,
 )
-from ganger.domain.workloads.read_scope import has_listed_all, has_unreadable
+from ganger.interpreting.workloads.read_scope import has_listed_all, has_unreadable
 from ganger.why.case.case import Case
 from ganger.why.case.warnings import is_recent_warning
 from ganger.why.checks.check import Check

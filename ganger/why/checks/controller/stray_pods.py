@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.workloads.jobs.reader import is_active
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 

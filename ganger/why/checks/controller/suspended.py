@@ -4,12 +4,12 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Topic
-from ganger.domain.findings.phrase import Phrase, join_first_few
+from ganger.domain.kube.phrase import Phrase, join_first_few
 from ganger.domain.kube.wording import by_count
-from ganger.domain.workloads.jobs.manifests import format_path
-from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Topic
+from ganger.interpreting.workloads.jobs.manifests import format_path
+from ganger.interpreting.workloads.jobs.reader import FieldPath, JobPart
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.checks.check import Check

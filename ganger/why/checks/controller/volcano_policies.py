@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.stop_words import how_often
-from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.stops import OWN_FAILURES, Stop
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.jobs.reader import JobPart, LifecyclePolicy
+from ganger.interpreting.describing.stop_words import how_often
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.findings.stops import OWN_FAILURES, Stop
+from ganger.interpreting.workloads.jobs.reader import JobPart, LifecyclePolicy
 from ganger.why.case.case import Case
 
 _ENDS_AFTER_STOP_US: Final = 600 * SECOND

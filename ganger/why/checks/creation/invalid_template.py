@@ -4,21 +4,21 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.admission.pods import pod_faults, set_defaults
-from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
-from ganger.domain.creation.containers import Json, containers_of, declared_requests_or_limits
-from ganger.domain.creation.defaults import limit_range_defaults
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.quantities import to_milli
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.unread_claims import never_read_kinds
-from ganger.domain.workloads.creation.missing_pods import MissingPods, decode_pod_spec
-from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.jobs.controller_additions import find_long_set_name
-from ganger.domain.workloads.read_kinds.policies import (
+from ganger.interpreting.admission.pods import pod_faults, set_defaults
+from ganger.interpreting.admission.priority import NO_CLASS, SYSTEM_CLASSES
+from ganger.interpreting.creation.containers import Json, containers_of, declared_requests_or_limits
+from ganger.interpreting.creation.defaults import limit_range_defaults
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.workloads.creation.missing_pods import MissingPods, decode_pod_spec
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.workloads.jobs.controller_additions import find_long_set_name
+from ganger.interpreting.workloads.read_kinds.policies import (
     LIMIT_RANGE,
 )
 from ganger.why.case.case import Case

@@ -2,16 +2,16 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.creation.limit_ranges import BrokenBound, broken_bounds
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_set_field
-from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.resources import to_quantity
-from ganger.domain.workloads.creation.missing_pods import MissingPods
-from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.read_kinds.policies import (
+from ganger.interpreting.creation.limit_ranges import BrokenBound, broken_bounds
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_set_field
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.creation.missing_pods import MissingPods
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.workloads.read_kinds.policies import (
     LIMIT_RANGE,
 )
 from ganger.why.case.case import Case

@@ -2,21 +2,21 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.admission.priority import SYSTEM_CLASSES
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.edits import PutObject
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, PRIORITY_CLASS
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.unread_claims import never_read_kinds
-from ganger.domain.workloads.creation.missing_pods import MissingPods
-from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.read_kinds.policies import (
+from ganger.interpreting.admission.priority import SYSTEM_CLASSES
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.edits import PutObject
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.creation.missing_pods import MissingPods
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.workloads.read_kinds.policies import (
     RUNTIME_CLASS,
     SERVICE_ACCOUNT,
 )
-from ganger.domain.workloads.read_scope import has_listed_all
+from ganger.interpreting.workloads.read_scope import has_listed_all
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     Objection,

@@ -3,16 +3,16 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.creation.pod_security import ENFORCE_LABEL, pod_security_violations
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import first_few
-from ganger.domain.workloads.creation.missing_pods import MissingPods
-from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.creation.pod_security import ENFORCE_LABEL, pod_security_violations
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.edits import ChangeObject, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.creation.missing_pods import MissingPods
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     Objection,

@@ -8,18 +8,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from ganger.domain.creation.containers import Json
-from ganger.domain.creation.quotas import base_resource_name, hard_limits, total_quota_demand
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import to_quantity
-from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
-from ganger.domain.workloads.creation.missing_pods import spare_pod_count
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.history.lookup.jobs import all_jobs
+from ganger.interpreting.creation.containers import Json
+from ganger.interpreting.creation.quotas import base_resource_name, hard_limits, total_quota_demand
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.workloads.creation.invalid_quantities import invalid_quantity_message
+from ganger.interpreting.workloads.creation.missing_pods import spare_pod_count
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.common.deadlocks import deadlock_finding, is_idle_until_all_pods_run
 from ganger.why.checks.creation.quota_usage import missing_pod_quota_demands, usage_by_quota

@@ -7,20 +7,20 @@ from itertools import islice
 from operator import is_
 from typing import Final, NamedTuple
 
-from ganger.domain.creation.containers import Json
-from ganger.domain.creation.quotas import (
+from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.state.objects import Pod
+from ganger.history.lookup.jobs import all_jobs
+from ganger.history.wait import MAX_LISTED_JOBS
+from ganger.interpreting.creation.containers import Json
+from ganger.interpreting.creation.quotas import (
     POD_OBJECTS,
     QuotaDemand,
     is_pod_in_quota_scope,
     parse_quota_amounts,
     pod_quota_usage,
 )
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.objects import Pod
-from ganger.history.lookup.jobs import all_jobs
-from ganger.history.wait import MAX_LISTED_JOBS
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import is_creation_deferred, pods_to_create
 

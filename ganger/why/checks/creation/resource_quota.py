@@ -6,8 +6,12 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.creation.containers import Json, containers_of
-from ganger.domain.creation.quotas import (
+from ganger.domain.kube.phrase import Ref, join_first_few, join_phrases
+from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
+from ganger.domain.kube.resources import to_quantity
+from ganger.domain.kube.wording import first_few
+from ganger.interpreting.creation.containers import Json, containers_of
+from ganger.interpreting.creation.quotas import (
     POD_OBJECTS,
     QuotaDemand,
     base_resource_name,
@@ -17,22 +21,18 @@ from ganger.domain.creation.quotas import (
     parse_quota_amounts,
     total_quota_demand,
 )
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_patch
-from ganger.domain.findings.edits import ChangeObject, DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Ref, join_first_few, join_phrases
-from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
-from ganger.domain.findings.shortage import Horizon
-from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
-from ganger.domain.kube.resources import to_quantity
-from ganger.domain.kube.wording import first_few
-from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
-from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_pod_count
-from ganger.domain.workloads.creation.object_counts import exceeded_object_quotas
-from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_patch
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
+from ganger.interpreting.findings.shortage import Horizon
+from ganger.interpreting.workloads.creation.invalid_quantities import invalid_quantity_message
+from ganger.interpreting.workloads.creation.missing_pods import MissingPods, spare_pod_count
+from ganger.interpreting.workloads.creation.object_counts import exceeded_object_quotas
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.quota_users import with_quota_user_advice
 from ganger.why.checks.creation.quota_usage import QuotaUse, missing_pod_quota_demands, usage_by_quota

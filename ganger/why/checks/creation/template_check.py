@@ -6,19 +6,19 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import its_pods_clause
-from ganger.domain.workloads.creation.missing_pods import (
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.edits import DeleteObject
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.workloads.creation.missing_pods import (
     MissingPods,
     PendingCreation,
     pending_creation_of,
     spare_pod_count,
 )
-from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.check import Check

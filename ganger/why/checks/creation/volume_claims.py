@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.claims.volume_claims import default_storage_class_name
-from ganger.domain.creation.quotas import hard_limits
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import to_quantity
-from ganger.domain.workloads.creation.claim_limits import (
+from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name
+from ganger.interpreting.creation.quotas import hard_limits
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.workloads.creation.claim_limits import (
     NewClaims,
     claims_for_missing_pods,
     is_quota_on_claims,
@@ -18,8 +18,8 @@ from ganger.domain.workloads.creation.claim_limits import (
     quota_used_by_claims,
     violated_limit_range_bounds,
 )
-from ganger.domain.workloads.creation.missing_pods import spare_pod_count
-from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.interpreting.workloads.creation.missing_pods import spare_pod_count
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.limit_range import relax_bound_remedy
 from ganger.why.checks.creation.resource_quota import QuotaGap, raise_quotas_remedy, with_quota_rows

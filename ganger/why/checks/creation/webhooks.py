@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from typing import Any
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.jobs.readers.job_set import FOLLOWERS, is_follower_pod_refusal
-from ganger.domain.workloads.read_kinds.objects import find_manifest
-from ganger.domain.workloads.read_kinds.policies import (
+from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.workloads.jobs.readers.job_set import FOLLOWERS, is_follower_pod_refusal
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.workloads.read_kinds.policies import (
     ADMISSION_POLICY,
     ADMISSION_POLICY_BINDING,
     WEBHOOK_CONFIGURATIONS,

@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
-from ganger.domain.workloads.jobs.operators import OPERATORS, OperatorSignature
-from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
-from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding
+from ganger.interpreting.workloads.jobs.operators import OPERATORS, OperatorSignature
+from ganger.interpreting.workloads.jobs.owners import VOLCANO_JOB
+from ganger.interpreting.workloads.reporters.kai import KAI_SCHEDULER
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
@@ -78,7 +78,7 @@ def _waits_for_kueue(case: Case) -> bool:
         return True
     if case.unit is None or case.unit.reported.gating_system is None:
         return False
-    from ganger.domain.workloads.gang_systems.kueue import Kueue  # a simulated cluster loads no adapter
+    from ganger.interpreting.workloads.gang_systems.kueue import Kueue  # a simulated cluster loads no adapter
 
     return isinstance(case.unit.reported.gating_system, Kueue)
 

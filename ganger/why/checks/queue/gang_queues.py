@@ -10,21 +10,21 @@ from typing import ClassVar, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref, join_phrases
-from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
-from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.ages import for_duration_suffix
+from ganger.domain.kube.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import first_few
-from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
-from ganger.domain.quota.kai import GPU
-from ganger.domain.quota.volcano import CLUSTER, OVERCOMMIT, SHARE
-from ganger.domain.workloads.queues.gang_queues import GangQueueReader
-from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
+from ganger.interpreting.findings.shortage import Horizon
+from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
+from ganger.interpreting.quota.kai import GPU
+from ganger.interpreting.quota.volcano import CLUSTER, OVERCOMMIT, SHARE
+from ganger.interpreting.workloads.queues.gang_queues import GangQueueReader
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.checks.awaited.quota_users import (

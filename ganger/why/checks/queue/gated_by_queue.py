@@ -4,12 +4,12 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
-from ganger.domain.workloads.gang_systems.missing_quota import (
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
+from ganger.interpreting.workloads.gang_systems.missing_quota import (
     parse_missing_quota,
     quota_clauses,
     quota_remedies,

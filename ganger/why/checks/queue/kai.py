@@ -7,14 +7,15 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.times import LATEST, rfc3339
-from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun, sum_by_resource
-from ganger.domain.quota.kai import (
+from ganger.domain.state.objects import POD_GROUP
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Manifest
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun, sum_by_resource
+from ganger.interpreting.quota.kai import (
     NOT_PREEMPTIBLE_FROM,
     QUOTA,
     KaiShares,
@@ -27,12 +28,17 @@ from ganger.domain.quota.kai import (
     queue_usage,
     reclaimable_victims,
 )
-from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE, NODE_POOL, to_spec_units
-from ganger.domain.workloads.queues.kai_shares import fair_shares_in
-from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
-from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.queues.kai import (
+    KAI_QUEUES,
+    NO_PAST_USE,
+    NO_QUEUE,
+    NODE_POOL,
+    to_spec_units,
+)
+from ganger.interpreting.workloads.queues.kai_shares import fair_shares_in
+from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_QUEUE
+from ganger.interpreting.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.message_causes import names_cause

@@ -8,13 +8,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, join_first_few
+from ganger.domain.kube.phrase import Phrase, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
-from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
-from ganger.domain.quota.volcano import (
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
+from ganger.interpreting.quota.volcano import (
     CAPABILITY,
     CLUSTER,
     GUARANTEES,
@@ -31,9 +31,9 @@ from ganger.domain.quota.volcano import (
     queues_over_share,
     uses_capacity_plugin,
 )
-from ganger.domain.workloads.controllers.scale_up import autoscaler_of
-from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
-from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
+from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
+from ganger.interpreting.workloads.jobs.owners import VOLCANO_JOB
+from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.awaited.quota_users import should_examine_other_jobs

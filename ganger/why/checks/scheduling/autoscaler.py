@@ -6,33 +6,33 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from ganger.advising.unread_kinds import unread_kinds_hint
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Refusal, Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Phrase, Private, Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.autoscaler_signs import is_autoscaler_pod
-from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.controllers.node_pools import POOL_LABEL, read_node_pools
-from ganger.domain.workloads.controllers.scale_up import (
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Refusal, Remedy
+from ganger.interpreting.workloads.controllers.autoscaler_signs import is_autoscaler_pod
+from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.controllers.node_pools import POOL_LABEL, read_node_pools
+from ganger.interpreting.workloads.controllers.scale_up import (
     SCALE_UP_TIMEOUT_US,
     count_pods_without_room,
     nearest_obstacle,
 )
-from ganger.domain.workloads.jobs.operators import OperatorSignature
-from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status, status_key
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
-from ganger.domain.workloads.reporters.cluster_autoscaler import (
+from ganger.interpreting.workloads.jobs.operators import OperatorSignature
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import autoscaler_status, status_key
+from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     REFUSAL,
     Distance,
     ScaleUpAnswer,
     ScaleUpObstacle,
     unknown_reason_obstacle,
 )
-from ganger.domain.workloads.reporters.karpenter import KARPENTER, NODE_CLAIM_EVENT_NAMESPACE
+from ganger.interpreting.workloads.reporters.karpenter import KARPENTER, NODE_CLAIM_EVENT_NAMESPACE
 from ganger.why.case.case import Case
 from ganger.why.case.message_causes import names_cause
 from ganger.why.checks.check import Check
@@ -105,7 +105,7 @@ def _suits_only_static_nodes(case: Case, pod: Pod) -> bool:
 
 
 def _are_suitable_nodes_outside_pools(case: Case, pod: Pod) -> bool:
-    from ganger.domain.workloads.controllers.node_groups import node_groups_for
+    from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
 
     nodes = node_groups_for(case.state, shape_with_disks(case.state, pod)).suitable_nodes
     return bool(nodes) and not any(POOL_LABEL in node.labels for node in nodes)
@@ -117,7 +117,7 @@ def _obstacle_in(
     """Return the obstacle in a refusal that matters to the Pod; None if the refusal is not understood."""
     shape = shape_with_disks(case.state, pod)
     if answer.said.reason == REFUSAL:
-        from ganger.domain.workloads.controllers.node_groups import node_groups_for
+        from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
 
         groups = node_groups_for(case.state, shape)
         return groups.obstacle_in_refusal(answer.said.message, has_nodes_coming=has_nodes_coming)

@@ -6,22 +6,22 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import find_scheduler_refusal
-from ganger.domain.findings.codes import Code, Trait
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.shortage import NodeShortage
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
-from ganger.domain.workloads.controllers.scale_up import (
+from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.shortage import NodeShortage
+from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
+from ganger.interpreting.workloads.controllers.scale_up import (
     SINGLE_ZONE_REMEDY,
     autoscaler_of,
     need_hidden_from_autoscaler,
     predict_autoscaler_help,
 )
-from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status
-from ganger.domain.workloads.read_kinds.published_policy import published_policy
-from ganger.domain.workloads.reporters.cluster_autoscaler import (
+from ganger.interpreting.workloads.read_kinds.autoscaler_status import autoscaler_status
+from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
+from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     CLUSTER_AUTOSCALER,
     HALTED,
     PRIORITY_CUTOFF,
@@ -298,7 +298,7 @@ def _priority_obstacle(pods: Sequence[Pod]) -> ScaleUpObstacle | None:
 
 
 def _obstacle_in_status(case: Case, shapes: Iterable[PodShape]) -> ScaleUpObstacle | None:
-    from ganger.domain.workloads.controllers.node_groups import node_groups_for
+    from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
 
     obstacles = (node_groups_for(case.state, shape).obstacle_in_status() for shape in shapes)
     return next(filter(None, obstacles), None)

@@ -10,18 +10,18 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.jobs.reader import is_active
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.checks.check import Check

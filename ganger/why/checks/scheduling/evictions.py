@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
-from ganger.domain.describing.stop_words import describe_kai_action, describe_kai_eviction
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix
-from ganger.domain.findings.stops import StopCause
-from ganger.domain.workloads.reporters.kai import EVICT
+from ganger.interpreting.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
+from ganger.interpreting.describing.stop_words import describe_kai_action, describe_kai_eviction
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix
+from ganger.interpreting.findings.stops import StopCause
+from ganger.interpreting.workloads.reporters.kai import EVICT
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.binding.kai_binder import kai_last_start_time, kai_pod_groups

@@ -5,12 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.avoided_nodes import describe_avoided_node, describe_node_rejection
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Fix, Refusal, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.scheduling.group_to_try import pods_to_try
@@ -21,8 +16,13 @@ from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes, nodes_with_refused_binding
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.describing.avoided_nodes import describe_avoided_node, describe_node_rejection
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Refusal, Remedy
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check

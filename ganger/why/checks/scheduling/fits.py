@@ -10,14 +10,14 @@ from ganger.advising.unmodelled_reasons import (
 )
 from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
 from ganger.advising.unread_objects import find_unread_nodes
-from ganger.domain.describing.figures import FITS_NOW, CauseKind
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.reporters.binder import parse_bind_failure
+from ganger.interpreting.describing.figures import FITS_NOW, CauseKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Stage
+from ganger.interpreting.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case
 from ganger.why.case.dry_run import UnknownReason
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Group
-from ganger.domain.workloads.jobs.job_view import group_named_by_templates
-from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.undeclared_kinds import job_kinds_in
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.interpreting.workloads.jobs.job_view import group_named_by_templates
+from ganger.interpreting.workloads.jobs.reader import JobPart
+from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
 

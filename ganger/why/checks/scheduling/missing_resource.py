@@ -5,19 +5,19 @@ from difflib import get_close_matches
 from typing import Final, NamedTuple
 
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, phrase
-from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.queues.kai import GPUS
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.findings.shortage import Horizon, NodeShortage
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.queues.kai import GPUS
 from ganger.why.case.case import Case
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.check import Check
@@ -349,7 +349,7 @@ class DeviceClassResourceCheck(Check):
         return state.observed is not None and bool(state.devices.classes and state.nodes.names())
 
     def run(self, case: Case) -> Iterator[Finding]:
-        from ganger.domain.observing.gangs.gang_members import is_ganger_scheduler  # slow to import
+        from ganger.interpreting.observing.gangs.gang_members import is_ganger_scheduler  # slow to import
 
         state, asking = case.state, dict[str, set[str]]()
         for pod in case.job.pending:
@@ -397,7 +397,7 @@ class KaiGpuMemoryCheck(Check):
     def applies(self, case: Case) -> bool:
         if case.state.observed is None:
             return False
-        from ganger.domain.workloads.gang_systems.kai import Kai  # a simulated cluster does without
+        from ganger.interpreting.workloads.gang_systems.kai import Kai  # a simulated cluster does without
 
         return any(pod.spec.scheduler in Kai.schedulers for pod in case.job.pending)
 

@@ -5,16 +5,16 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import ASSUMED_VICTIMS, may_have_other_victims
-from ganger.domain.describing.figures import CauseKind, VerdictKind
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import LastOutcome
-from ganger.domain.workloads.jobs.reader import ExclusivePlacement
+from ganger.interpreting.describing.figures import CauseKind, VerdictKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.workloads.jobs.reader import ExclusivePlacement
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit

@@ -5,17 +5,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_next_attempt
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import Manifest, RecreateObjects
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.alpha_groups import WORKLOAD_OF_PODS_VERSION
 from ganger.domain.kube.kinds import POD, WORKLOAD
+from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.next_try import describe_min_count_shortfall, describe_next_attempt
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import Manifest, RecreateObjects
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_finished_or_remote, is_workload_admitted
 from ganger.why.case.same_cause import causes_in_messages

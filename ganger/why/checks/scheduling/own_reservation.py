@@ -5,10 +5,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Topic
-from ganger.domain.findings.phrase import Phrase, RefList
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Phrase, RefList
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
@@ -20,7 +18,9 @@ from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return_window_end
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.check import Check

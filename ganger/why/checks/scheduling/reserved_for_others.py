@@ -2,12 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 
-from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Refusal
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.shortage_words import describe_nominated_pods
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.log.scheduler_version import predates_logged_holds
@@ -26,7 +22,11 @@ from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Refusal
+from ganger.interpreting.findings.shortage_words import describe_nominated_pods
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check

@@ -12,17 +12,17 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_patch
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.jobs.owners import TEMPLATE_HASH
-from ganger.domain.workloads.jobs.reader import JobPart, RollingUpdateLimits
-from ganger.domain.workloads.jobs.readers.apps import replica_set_sort_key
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_patch
+from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.jobs.owners import TEMPLATE_HASH
+from ganger.interpreting.workloads.jobs.reader import JobPart, RollingUpdateLimits
+from ganger.interpreting.workloads.jobs.readers.apps import replica_set_sort_key
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.scheduling_unit import SchedulingState

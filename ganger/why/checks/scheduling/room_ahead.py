@@ -11,15 +11,15 @@ from ganger.advising.not_judged import (
     may_have_other_victims,
     unmodelled_factors_clause,
 )
-from ganger.domain.describing.figures import FITS_NOW, CauseKind
-from ganger.domain.describing.next_try import describe_min_count_shortfall
-from ganger.domain.findings.codes import Code, Trait, codes_with
-from ganger.domain.findings.finding import Effect, Finding, Refusal, Stage
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.shortage import NodeShortage
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.interpreting.describing.figures import FITS_NOW, CauseKind
+from ganger.interpreting.describing.next_try import describe_min_count_shortfall
+from ganger.interpreting.findings.codes import Code, Trait, codes_with
+from ganger.interpreting.findings.finding import Effect, Finding, Refusal, Stage
+from ganger.interpreting.findings.shortage import NodeShortage
+from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
 from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.kueue.lookup import queued_workload

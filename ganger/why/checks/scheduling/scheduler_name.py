@@ -7,21 +7,21 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few, format_pod_names
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, events_about
-from ganger.domain.workloads.read_kinds.other_schedulers import is_same_scheduler
-from ganger.domain.workloads.trimming.verdicts import GATED
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.workloads.jobs.job_view import root_group_of
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, events_about
+from ganger.interpreting.workloads.read_kinds.other_schedulers import is_same_scheduler
+from ganger.interpreting.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder

@@ -7,20 +7,20 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.kube.host_ports import ports_conflict
 from ganger.domain.kube.kinds import CSI_DRIVER, PERSISTENT_VOLUME_CLAIM
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.pod_affinity import counts_for_spread, term_selects_peer
 from ganger.domain.kube.wording import first_few
-from ganger.domain.quota.gang_queues import sum_by_resource
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.attaching import attaches_to_one_node
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.reporters import kubelet
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix
+from ganger.interpreting.quota.gang_queues import sum_by_resource
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, needed_pod_count
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods

@@ -5,17 +5,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Refusal
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Refusal
+from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import LONGEST_REPLACEMENT_US
 from ganger.why.checks.check import Check

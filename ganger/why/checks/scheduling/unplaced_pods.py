@@ -5,18 +5,18 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind, VerdictKind
-from ganger.domain.findings.codes import Trait, codes_with
-from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Effect, Finding, Refusal, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
-from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import role_index
+from ganger.interpreting.describing.figures import CauseKind, VerdictKind
+from ganger.interpreting.findings.codes import Trait, codes_with
+from ganger.interpreting.findings.edits import Edit, RecreateObjects, Rewrite
+from ganger.interpreting.findings.finding import Effect, Finding, Refusal, Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
+from ganger.interpreting.findings.shortage import Horizon
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.shortage.record import find_shortage

@@ -8,8 +8,6 @@ from typing import Final, NamedTuple, TypeAlias
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.findings.shortage import Horizon, NodesWithTrait
-from ganger.domain.findings.shortage_resources import is_unlisted
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS, Amount
@@ -20,6 +18,8 @@ from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.state.objects import Pod
+from ganger.interpreting.findings.shortage import Horizon, NodesWithTrait
+from ganger.interpreting.findings.shortage_resources import is_unlisted
 from ganger.why.checks.shortage.unlisted import UnlistedResources
 
 _UNLIMITED: Final = 1_000_000

@@ -7,9 +7,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.shortage import Choice, GangPart
 from ganger.domain.kube.gpu_names import is_accelerator
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.group_to_try import GroupToTry
@@ -17,9 +16,10 @@ from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.disk_affinity import disk_requirements
-from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import role_index
+from ganger.interpreting.findings.shortage import Choice, GangPart
+from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements
+from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import subgroup_name
 from ganger.why.checks.shortage.unlisted import with_unlisted_requests

@@ -21,8 +21,6 @@ from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.picks import DevicePick, DevicePicks
 from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts, ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PublishedDevice
-from ganger.domain.findings.shortage import NodesWithTrait
-from ganger.domain.findings.shortage_resources import device_resource
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import GPU_DEVICES
@@ -34,6 +32,8 @@ from ganger.domain.state.claims.gpu_claims import gpu_device_classes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
+from ganger.interpreting.findings.shortage import NodesWithTrait
+from ganger.interpreting.findings.shortage_resources import device_resource
 from ganger.why.explaining.misfits.missing_drivers import nodes_without_driver
 
 

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ganger.domain.findings.shortage import GangPart, Horizon, Replicas, Topology
 from ganger.domain.nodes.node_columns import NO_DOMAIN, Mask, Rows
+from ganger.interpreting.findings.shortage import GangPart, Horizon, Replicas, Topology
 from ganger.why.checks.shortage.capacity import NodeCapacity
 from ganger.why.checks.shortage.demand import GroupDemand
 from ganger.why.checks.shortage.needs import GroupNeeds, Need

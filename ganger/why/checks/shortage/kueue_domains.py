@@ -2,8 +2,8 @@
 
 from typing import NamedTuple
 
-from ganger.domain.findings.shortage import GangPart, NodeShortage, Unit
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.interpreting.findings.shortage import GangPart, NodeShortage, Unit
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.shortage.demand import GroupDemand, PodSet
 

@@ -5,12 +5,12 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from ganger.domain.findings.shortage import GangPart, Horizon
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.node_columns import AmountArray, Rows
 from ganger.domain.state.objects import Pod
+from ganger.interpreting.findings.shortage import GangPart, Horizon
 from ganger.why.checks.shortage.capacity import NodeCapacity, request_of, requests_of
 from ganger.why.checks.shortage.demand import GroupDemand, PodSet, kind_of, smallest_shape
 

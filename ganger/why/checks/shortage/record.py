@@ -8,16 +8,16 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.findings.shortage import GangPart, Horizon, NodeShortage, NodesWithTrait, ShortageRow
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, blocking_preemptors
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.findings.quota_shortage import QuotaShortage
+from ganger.interpreting.findings.shortage import GangPart, Horizon, NodeShortage, NodesWithTrait, ShortageRow
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState

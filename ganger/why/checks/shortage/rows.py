@@ -8,8 +8,6 @@ from typing import Final
 
 import numpy as np
 
-from ganger.domain.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
-from ganger.domain.findings.shortage_resources import amount_with_name, is_devices, is_host_port
 from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
 from ganger.domain.kube.node_selectors import term_text
 from ganger.domain.kube.pod_shape import PodShape
@@ -20,7 +18,9 @@ from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Row
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import ClusterFacts
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.disk_affinity import disk_requirements
+from ganger.interpreting.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
+from ganger.interpreting.findings.shortage_resources import amount_with_name, is_devices, is_host_port
+from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements
 from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
 from ganger.why.checks.shortage.needs import Need
 

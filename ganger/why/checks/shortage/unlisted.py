@@ -11,14 +11,14 @@ from typing import Protocol
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.findings.shortage import Horizon, NodesWithTrait
-from ganger.domain.findings.shortage_resources import host_port_resource
 from ganger.domain.kube.host_ports import HostPort, ports_conflict
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import AmountArray, NodeColumns
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.shortage import Horizon, NodesWithTrait
+from ganger.interpreting.findings.shortage_resources import host_port_resource
 from ganger.why.checks.shortage.device_supply import device_supplies, requested_devices, resource_of_request
 
 

@@ -10,14 +10,14 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Fix, Quoted, Remedy
-from ganger.domain.findings.phrase import Private, Ref
-from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.kube.kinds import RESOURCE_CLAIM_TEMPLATE
+from ganger.domain.kube.phrase import Private, Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.finding import Fix, Quoted, Remedy
+from ganger.interpreting.findings.remedy_kinds import RemedyKind
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_daemon_set_pod
 from ganger.why.checks.common.operators import kubectl_logs_command

@@ -1,10 +1,10 @@
 """The kubelet lacks a ConfigMap, a Secret or a volume of a Pod."""
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.workloads.reporters import kubelet
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container

@@ -5,17 +5,17 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.stop_words import RESTARTED_BY_RULE, describe_stop
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Finding, Fix
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.findings.stops import OWN_FAILURES, Stop
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.read_kinds.events import events_about
-from ganger.domain.workloads.reporters import kubelet
+from ganger.interpreting.describing.stop_words import RESTARTED_BY_RULE, describe_stop
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.finding import Effect, Finding, Fix
+from ganger.interpreting.findings.stops import OWN_FAILURES, Stop
+from ganger.interpreting.workloads.read_kinds.events import events_about
+from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.first_failure import first_failure, is_member_still_down, name_first_pod
 from ganger.why.checks.common.pod_faults import (

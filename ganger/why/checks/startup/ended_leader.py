@@ -6,13 +6,13 @@ from typing import Final
 
 from msgspec import structs
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Topic
-from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.reader import JobFacts, is_active
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
+from ganger.interpreting.workloads.jobs.reader import JobFacts, is_active
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.stalled_jobs import diagnose_ended_job_leftovers
 from ganger.why.checks.check import Check

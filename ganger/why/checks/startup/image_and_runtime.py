@@ -2,11 +2,11 @@
 
 from typing import Final
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref, join_first_few
-from ganger.domain.workloads.reporters import kubelet
+from ganger.domain.kube.phrase import Ref, join_first_few
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.startup.compute_domains import diagnose_domain_daemon, waits_for_compute_domain

@@ -2,13 +2,13 @@
 
 from typing import Final
 
-from ganger.domain.describing.stop_words import describe_detail
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_delete
-from ganger.domain.findings.remedy_kinds import Fix
-from ganger.domain.findings.stops import POD_LIMITS
-from ganger.domain.workloads.reporters import kubelet
-from ganger.domain.workloads.reporters.disruptions import parse_pod_reason
+from ganger.interpreting.describing.stop_words import describe_detail
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl, kubectl_delete
+from ganger.interpreting.findings.remedy_kinds import Fix
+from ganger.interpreting.findings.stops import POD_LIMITS
+from ganger.interpreting.workloads.reporters import kubelet
+from ganger.interpreting.workloads.reporters.disruptions import parse_pod_reason
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready, kubelet_reported_fault
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy

@@ -4,11 +4,11 @@ from abc import abstractmethod
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ganger.domain.findings.finding import Effect, Finding, Quoted
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.domain.workloads.reporters.kubelet import (
+from ganger.interpreting.findings.finding import Effect, Finding, Quoted
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.interpreting.workloads.reporters.kubelet import (
     KUBELET,
     ContainerReport,
     container_reports,

@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Fix, Quoted
-from ganger.domain.workloads.read_scope import is_snapshot_without_history
-from ganger.domain.workloads.reporters import kubelet
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.finding import Effect, Fix, Quoted
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.started import enough_pods_are_bound, is_sidecar_of

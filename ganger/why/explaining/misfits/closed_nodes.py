@@ -3,15 +3,15 @@
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.taints import Toleration
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.taint_toleration import describe_untolerated_taints
 from ganger.domain.nodes.pods_that_fit import NodeRoom
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import CauseKind
 from ganger.why.explaining.misfits.nearly_suitable import (
     NearNode,
     describe_nearly_suitable,

@@ -8,8 +8,6 @@ from collections.abc import Iterable, Iterator
 from itertools import compress, islice
 from typing import assert_never
 
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.tried_pods import TriedPod, first_unfit_pod
 from ganger.domain.devices import obstacles as kinds
 from ganger.domain.devices.allocator import Unallocatable, UnservedRequest
 from ganger.domain.devices.cel.errors import SelectorCompileError
@@ -18,11 +16,9 @@ from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse, NotSelec
 from ganger.domain.devices.picks import device_view_for_selectors
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PublishedDevice
-from ganger.domain.findings.phrase import RefList, phrase
-from ganger.domain.findings.shortage import NodesWithTrait
-from ganger.domain.findings.shortage_words import describe_nodes
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.phrase import RefList, phrase
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.eligibility import node_eligibility
@@ -38,6 +34,10 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.tried_pods import TriedPod, first_unfit_pod
+from ganger.interpreting.findings.shortage import NodesWithTrait
+from ganger.interpreting.findings.shortage_words import describe_nodes
 from ganger.why.explaining.analysis import ClaimObstacle, RootCause
 from ganger.why.explaining.misfits.missing_drivers import nodes_without_driver
 

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 
 from ganger.domain.devices.pools import Pools
-from ganger.domain.findings.shortage import NodesWithTrait
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import CPU
+from ganger.interpreting.findings.shortage import NodesWithTrait
 
 
 def nodes_without_driver(

@@ -11,14 +11,10 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
-from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.phrase import Phrase, RefList
-from ganger.domain.findings.shortage import NodesWithTrait
-from ganger.domain.findings.shortage_words import describe_nodes
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.phrase import Phrase, RefList
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import by_count
@@ -41,6 +37,10 @@ from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, us
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.shortage import NodesWithTrait
+from ganger.interpreting.findings.shortage_words import describe_nodes
 
 _UNLIMITED = 1_000_000
 

@@ -5,7 +5,7 @@ Each filter plugin has its own sentences.
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.phrase import Phrase, phrase
+from ganger.domain.kube.phrase import Phrase, phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.eligibility import fits_if_empty

@@ -6,10 +6,10 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.phrase import Private, Ref, RefList, phrase
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, STORAGE_CLASS
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import SelectorTerm, term_text
+from ganger.domain.kube.phrase import Private, Ref, RefList, phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import MEMORY
@@ -50,7 +50,7 @@ from ganger.domain.volumes.supply import (
     to_delayed_claim,
 )
 from ganger.domain.volumes.topology import is_node_in_zones, node_matches_terms, zone_requirements
-from ganger.domain.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
+from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
 from ganger.why.explaining.analysis import ClaimObstacle
 from ganger.why.explaining.misfits.nearly_suitable import NodeSuitability, first_waiting_pod
 

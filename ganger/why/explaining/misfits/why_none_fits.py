@@ -7,10 +7,7 @@ several, or if none does, the order is that of `_CAUSE_RANKS`, after a cause tha
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ganger.domain.describing.avoided_nodes import IS_AVOIDED
-from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.phrase import Phrase, Ref, phrase
-from ganger.domain.findings.shortage_words import describe_nominated_pods
+from ganger.domain.kube.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS, insufficient_text
 from ganger.domain.kube.wording import by_count, compress_names, first_few
@@ -21,6 +18,9 @@ from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_still_in_force
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED
+from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.findings.shortage_words import describe_nominated_pods
 from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.nearly_suitable import (
     NearNode,

@@ -2,12 +2,12 @@
 
 from typing import NamedTuple
 
-from ganger.domain.describing.figures import PodPlacement
 from ganger.domain.errors import PluginError
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers, irreplaceable_members
 from ganger.domain.state.objects import Group
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.figures import PodPlacement
 from ganger.why.explaining.proofs.exhaustive_search import (
     PlacementSearchResult,
     scheduler_would_miss,

@@ -6,8 +6,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.describing.next_try import queue_position
-from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
@@ -16,6 +14,8 @@ from ganger.domain.scheduling.gpu.retry import attempt_has_effect, next_decision
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.interpreting.describing.next_try import queue_position
+from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.testing.manifests import configuration
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.suite.rounds import rounds

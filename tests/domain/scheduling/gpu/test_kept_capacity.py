@@ -5,9 +5,9 @@ import pytest
 
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
-from ganger.domain.workloads.jobs.job_kind import read_job_kind
-from ganger.domain.workloads.jobs.readers.declared import JobKindReader
-from ganger.domain.workloads.jobs.summaries import parse_and_summarize_job
+from ganger.interpreting.workloads.jobs.job_kind import read_job_kind
+from ganger.interpreting.workloads.jobs.readers.declared import JobKindReader
+from ganger.interpreting.workloads.jobs.summaries import parse_and_summarize_job
 from ganger.testing.manifests import group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.objects.own_kinds import ELASTIC_KIND, elastic_job

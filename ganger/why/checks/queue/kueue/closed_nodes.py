@@ -4,9 +4,9 @@ from itertools import product
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.quota.objects import KueuePodSet
+from ganger.domain.kube.phrase import Phrase
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.quota.objects import KueuePodSet
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.counterfactuals.cordons import is_tolerated_after_repair, repair_and_uncordon_remedy

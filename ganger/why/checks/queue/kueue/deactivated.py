@@ -4,12 +4,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.workloads.gang_systems.kueue import MORE_TIME_ADVICE, TIME_EXCEEDED, Kueue
-from ganger.domain.workloads.reporters.disruptions import DEACTIVATED
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.workloads.gang_systems.kueue import MORE_TIME_ADVICE, TIME_EXCEEDED, Kueue
+from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.remedies import activation_remedy

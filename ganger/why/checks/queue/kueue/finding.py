@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.phrase import Phrase
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Remedy
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 _SUMMARIES: Final = {

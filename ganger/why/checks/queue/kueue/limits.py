@@ -5,16 +5,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.wording import first_few
-from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, FlavorResource, total_request
-from ganger.domain.workloads.controllers.scale_up import autoscaler_of
-from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
+from ganger.interpreting.quota.objects import ClusterQueue, FlavorResource, total_request
+from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload

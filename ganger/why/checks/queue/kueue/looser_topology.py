@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import Edit, Manifest
-from ganger.domain.findings.finding import Fix, Remedy
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.quota.objects import KueuePodSet
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
-from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+from ganger.interpreting.findings.edits import Edit, Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.quota.objects import KueuePodSet
+from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 

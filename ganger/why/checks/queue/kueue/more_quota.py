@@ -5,14 +5,20 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.taints import is_safe_to_tolerate
-from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, total_request
-from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
-from ganger.domain.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.findings.edits import Manifest
+from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
+from ganger.interpreting.quota.objects import (
+    ClusterQueue,
+    FlavorResource,
+    KueueWorkload,
+    QuotaNode,
+    total_request,
+)
+from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.read_kinds.kueue import RESOURCE_FLAVOR
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue import remedies
 

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Topic
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Topic
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
 from ganger.why.case.kueue.lookup import queued_workload

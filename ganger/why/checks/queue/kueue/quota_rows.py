@@ -2,20 +2,26 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.quota_shortage import (
+from ganger.domain.kube.ages import for_duration_suffix
+from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.interpreting.findings.quota_shortage import (
     QuotaHolder,
     QuotaRow,
     QuotaShortage,
     SharedLimit,
     deciding_rows,
 )
-from ganger.domain.findings.shortage import Horizon
-from ganger.domain.kube.ages import for_duration_suffix
-from ganger.domain.kube.readable_amounts import gpus_first_key
-from ganger.domain.quota.answers import BindingLimit, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, total_request
-from ganger.domain.quota.tree import QuotaTree
+from ganger.interpreting.findings.shortage import Horizon
+from ganger.interpreting.quota.answers import BindingLimit, ResourceGrade
+from ganger.interpreting.quota.objects import (
+    ClusterQueue,
+    FlavorResource,
+    KueueWorkload,
+    QuotaNode,
+    total_request,
+)
+from ganger.interpreting.quota.tree import QuotaTree
 from ganger.why.case.kueue.dead_workloads import dead_workloads
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue.more_quota import lacking_resources, request_of_workload

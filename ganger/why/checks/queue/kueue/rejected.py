@@ -8,11 +8,11 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.state.stored_manifests import parse_time_or
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import rejecting_check, was_rejected_by_check
 from ganger.why.case.kueue.stored import stored_workload_manifest

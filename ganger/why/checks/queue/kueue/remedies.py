@@ -7,21 +7,21 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_patch, kubectl_replace_fields, kubectl_set_field
-from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
-from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import format_amount, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
-from ganger.domain.quota.objects import FlavorResource, QuotaNode
-from ganger.domain.workloads.controllers.kueue import queue_labels_patch
-from ganger.domain.workloads.jobs.reader import FieldPath
-from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
-from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
-from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, COHORT, KUEUE_GROUP, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.objects import find_manifest
-from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.interpreting.findings.commands import kubectl_patch, kubectl_replace_fields, kubectl_set_field
+from ganger.interpreting.findings.edits import ChangeObject, Edit, Manifest
+from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
+from ganger.interpreting.quota.objects import FlavorResource, QuotaNode
+from ganger.interpreting.workloads.controllers.kueue import queue_labels_patch
+from ganger.interpreting.workloads.jobs.reader import FieldPath
+from ganger.interpreting.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
+from ganger.interpreting.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, COHORT, KUEUE_GROUP, KUEUE_WORKLOAD
+from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 _MOST_ALTERNATIVES: Final = 2

@@ -5,24 +5,24 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.node_selectors import selector_text, selects_labels
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun, first_few, plural
-from ganger.domain.quota.answers import QueueStop
-from ganger.domain.workloads.read_kinds.kueue import (
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.edits import ChangeObject, Manifest, PutObject
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.quota.answers import QueueStop
+from ganger.interpreting.workloads.read_kinds.kueue import (
     CLUSTER_QUEUE,
     KUEUE_GROUP,
     KUEUE_KINDS,
     RESOURCE_FLAVOR,
     WORKLOAD_PRIORITY_CLASS,
 )
-from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, MAX_POD_SETS
+from ganger.interpreting.workloads.trimming.declaration import ADMISSION_GATES, MAX_POD_SETS
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload

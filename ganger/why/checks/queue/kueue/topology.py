@@ -5,13 +5,13 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.findings.shortage import Horizon, NodeShortage
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.wording import compress_names, count_noun, first_few
-from ganger.domain.quota.objects import KueuePodSet
-from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
+from ganger.interpreting.findings.shortage import Horizon, NodeShortage
+from ganger.interpreting.quota.objects import KueuePodSet
+from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, join_first_few
+from ganger.domain.kube.phrase import Phrase, join_first_few
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.dead_workloads import dead_workloads
 from ganger.why.case.kueue.lookup import queued_workload

@@ -1,0 +1,377 @@
+"""A finding: the cause that stops a job at one stage, and the remedies for it."""
+
+import enum
+from collections.abc import Iterable
+
+import msgspec
+
+from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.interpreting.findings.codes import NOT_READ, Code, Trait, codes_with
+from ganger.interpreting.findings.edits import Edit
+from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE, EndlessJobs
+from ganger.interpreting.findings.quota_shortage import QuotaShortage
+from ganger.interpreting.findings.quota_shortage_words import describe_quota_shortage, quota_shortage_facts
+from ganger.interpreting.findings.remedy_kinds import Fix as Fix  # whoever makes a Remedy needs it
+from ganger.interpreting.findings.remedy_kinds import RemedyKind
+from ganger.interpreting.findings.shortage import NodeShortage
+from ganger.interpreting.findings.shortage_resources import is_unlisted
+from ganger.interpreting.findings.shortage_words import describe_shortage, shortage_details
+
+
+class Stage(enum.StrEnum):
+    """The way of a job. The order is for display: Kueue gates plain Pods after they were created."""
+
+    CONTROLLER = "controller"
+    QUEUE = "queue"
+    CREATION = "creation"
+    SCHEDULING = "scheduling"
+    BINDING = "binding"
+    STARTUP = "startup"
+
+
+class Effect(enum.StrEnum):
+    """What a finding means for the job, the gravest first."""
+
+    BLOCKS = "blocks"
+    """The job does not start until something changes."""
+    WAITS = "waits"
+    """Something is under way: time alone can be enough."""
+    WOULD_BLOCK = "wouldBlock"
+    """The job has not come so far. It would stop there."""
+    UNKNOWN = "unknown"
+    """ganger cannot tell, and says why."""
+    CLEARED = "cleared"
+    """Nothing is in the way, and that is worth saying."""
+
+
+class Outlook(enum.StrEnum):
+    """Whether a job that has not started needs somebody to act."""
+
+    STUCK = "stuck"
+    """It does not start until somebody changes something."""
+    WAITING = "waiting"
+    """Something is under way, or it would start once the jobs that can end have ended."""
+    IDLE = "idle"
+    """It does not try to start: it has ended, is stopped, or is not due."""
+    UNKNOWN = "unknown"
+
+
+class Refusal(enum.Enum):
+    """How a scheduler refuses a job's Pods. A test on a copy decides whether waiting lifts either kind."""
+
+    BY_NODES = enum.auto()
+    """Too few nodes take the Pods, by whichever rule."""
+    OUTRIGHT = enum.auto()
+    """No node is to blame: a claim is missing, members differ, or the attempt fails with an error."""
+
+
+class Topic(enum.StrEnum):
+    """What a finding is, where views treat it unlike a cause. Views go by this, and never by a code."""
+
+    NOTE = "note"
+    """It still matters when the job has started."""
+    SUCCEEDED = "succeeded"
+    FINISHED = "finished"
+    """Its queue says that it has ended, well or not."""
+    NO_CAUSE = "noCause"
+    PODS_NOT_READ = "podsNotRead"
+
+
+class Quoted(msgspec.Struct, frozen=True, kw_only=True):
+    """A message from the component named `by`, with its first and last report time in microseconds."""
+
+    by: str
+    reason: str
+    message: str
+    since: int
+    last: int
+
+
+class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What a job loses by a remedy."""
+
+    subject: str
+    """The subject of the job, `Kind/namespace/name`."""
+    pods: int
+    """How many of its Pods on nodes are stopped."""
+    gpus: int
+    """Deprecated: read `exactGpus`. This is that number, rounded up."""
+    exact_gpus: int | float | None = None
+    """How many cards these Pods have together. An older server gives no number."""
+    run_seconds: int
+    """How long these Pods have run, in seconds, added up."""
+    is_final: bool = False
+    """Whether their eviction ends the job for good: it exceeds its `backoffLimit`, or is a bare Pod."""
+
+    @property
+    def cards(self) -> float:
+        """The most exact number of its GPUs that the server gave."""
+        return self.gpus if self.exact_gpus is None else self.exact_gpus
+
+
+class LoweredRequest(msgspec.Struct, frozen=True):
+    """A Pod's request for `resource` before and after a remedy, in base units."""
+
+    resource: str
+    before: int
+    after: int
+
+
+class Remedy(msgspec.Struct, frozen=True, kw_only=True):
+    """A suggested change that may let a job start: an instruction, and the `edits` that carry it out.
+
+    A check proposes it, and it is tested on a copy of the cluster, for this job alone; that needs `edits`,
+    except for `waitForRetry`: on a copy, a queue decides anew.
+    The test sets `proved`, `remains` (what still blocks the job) and `evicts`. `then_waits` means that the
+    remaining blockers clear when running jobs end. `rivals` are waiting jobs that could take the room first,
+    and `caveat` warns of them. `remaining_code` is the code of the finding that `remains`.
+
+    `before` and `after` are the old and new value, and `for_job` is a number of new nodes. `free_by` is the
+    time, in microseconds, by which the jobs to wait for must have ended. `commands` are shell commands, which
+    are never run. `loses` are the other jobs that it stops, and `gains` the other waiting jobs that it
+    starts.
+
+    `stops_no_work` means that it removes only idle Pods: deadlocked, left over, or differing from the job's
+    template. `is_exact_repair` means that it changes only the deciding value. `misplaces` means that it
+    puts the job on hardware that was not meant for it. `is_detail` hides it from the default answer.
+    `suspends` means that Kueue stops the Pods of `evicts`, by suspending their jobs.
+
+    `condition` is what must be true of the job, and only its owner knows: `other nodes will do`.
+    `drops_absent_label` means that it removes a selector which no node matches.
+    `drops_topology` means that the job then requires no topology level.
+    `may_preempt` are the jobs among which its victims will be, for when no test has named these.
+    `undoes_change` means that it takes back what stops the job; `node_users` use those nodes now.
+    `needs_faulty_node` means that one of its nodes has a bad condition.
+    A wait `is_open_ended` if other waiting jobs can come first, so that no test shows when it ends.
+
+    A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
+    phrase ends with their names. In the answer about a job, the job's template replaces these names.
+    """
+
+    kind: RemedyKind
+    phrase: Phrase
+    edits: tuple[Edit, ...] = ()
+    subjects: tuple[str, ...] = ()
+    before: str | None = None
+    after: str | None = None
+    lowered: LoweredRequest | None = None
+    condition: str = ""
+    commands: tuple[str, ...] = ()
+    proved: bool = False
+    remains: Phrase = ()
+    remaining_code: str | None = None
+    evicts: tuple[str, ...] = ()
+    loses: tuple[Loss, ...] = ()
+    gains: tuple[str, ...] = ()
+    parts: "tuple[Remedy, ...]" = ()
+    pods: tuple[str, ...] = ()
+    stops_no_work: bool = False
+    is_exact_repair: bool = False
+    misplaces: bool = False
+    drops_absent_label: bool = False
+    drops_topology: bool = False
+    may_preempt: tuple[Ref, ...] = ()
+    undoes_change: bool = False
+    needs_faulty_node: bool = False
+    node_users: tuple[Ref, ...] = ()
+    suspends: bool = False
+    then_waits: bool = False
+    is_open_ended: bool = False
+    rivals: tuple[str, ...] = ()
+    caveat: Phrase = ()
+    for_job: int | None = None
+    free_by: int | None = None
+    is_detail: bool = False
+
+    @property
+    def leaves_job_blocked(self) -> bool:
+        return bool(self.remains) and not self.then_waits
+
+
+class Coded:
+    """What the code and the status of a finding mean, before and after it is put into words."""
+
+    __slots__ = ()
+    code: str
+    status: Effect
+
+    def has(self, trait: Trait) -> bool:
+        return self.code in codes_with(trait)
+
+    @property
+    def is_about_unread(self) -> bool:
+        """Whether the finding only reports that some kinds of objects were not read."""
+        return self.code.endswith(NOT_READ)
+
+    @property
+    def doubts_start(self) -> bool:
+        """Whether the Pods have nodes, and ganger cannot tell whether they run."""
+        is_doubt = self.status is Effect.UNKNOWN and not self.is_about_unread
+        return is_doubt and self.code.startswith(Stage.STARTUP)
+
+    @property
+    def is_blocking(self) -> bool:
+        """Whether the finding prevents the job from starting now."""
+        return self.status in (Effect.BLOCKS, Effect.WAITS)
+
+
+class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
+    """One reason why a job has not started. Its stable `code` has an entry in docs/reference/causes.md.
+
+    `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
+    fact each. `objects` are the objects that it concerns, besides those in the clauses. `said` quotes a
+    Kubernetes component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
+    `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
+    `absent` has the objects whose absence is the cause, as in `DeviceClass gpu`.
+
+    `refusal` is set if the finding says why a scheduler refuses the Pods, or would refuse them.
+    With `never`, a count has proved that the end of all other jobs is not enough. `is_unmodelled` means that
+    a program decides whose rules or objects ganger does not know, so that it cannot tell if waiting helps.
+
+    A lack of room has its figures in `shortage`, and `clauses` has only further facts. The answer sets
+    `standing`, such as `waits its turn`, and `is_detail` for a cause that passes while another cause lasts.
+
+    Two fields list codes of other findings, which an answer need not contain. A stage stands for all its
+    blocking findings.
+
+    - `results_from` lists this finding's causes, which are shown first.
+    - `ends_with` lists the findings whose end is known to end this finding, too. A code counts only if it is
+      about the same `resource`. `repeats.py` copies those of the answer to `repeats`, which no check sets.
+    """
+
+    code: str
+    status: Effect
+    summary: Phrase
+    clauses: tuple[Phrase, ...]
+    objects: tuple[Ref, ...] = ()
+    said: Quoted | None = None
+    agrees: bool | None = None
+    remedies: tuple[Remedy, ...] = ()
+    not_judged: tuple[str, ...] = ()
+    absent: tuple[str, ...] = ()
+    resource: str | None = None
+    results_from: tuple[str, ...] = ()
+    ends_with: tuple[str, ...] = ()
+    repeats: tuple[str, ...] = ()
+    is_unmodelled: bool = False
+    never: bool = False
+    refusal: Refusal | None = None
+    topic: Topic | None = None
+    shortage: NodeShortage | QuotaShortage | None = None
+    standing: str = ""
+    is_detail: bool = False
+    allows_manual_nodes: bool = False
+    """Whether this answer of an autoscaler leaves the advice to add nodes by hand."""
+    unread_kinds: tuple[str, ...] = ()
+    """The kinds of a finding that `is_about_unread`."""
+    endless: EndlessJobs | None = None
+    """The jobs without an owner that make this cause last. The summary names them."""
+
+    @property
+    def stage(self) -> Stage:
+        return Stage(self.code.partition(".")[0])
+
+    @property
+    def facts(self) -> tuple[Phrase, ...]:
+        """The whole cause, which can be read without the summary."""
+        facts = self._facts_of_cause
+        if self.endless is None:
+            return facts
+        if self.shortage is None:
+            return *facts, RESTART_POLICY_ADVICE
+        count, *details = facts
+        is_summary = self.summary == (*count, "; ", *self.endless.describe())
+        return self.summary if is_summary else count, RESTART_POLICY_ADVICE, *details
+
+    @property
+    def _facts_of_cause(self) -> tuple[Phrase, ...]:
+        if self.shortage is None:
+            return self.clauses
+        if isinstance(self.shortage, QuotaShortage):
+            return *quota_shortage_facts(self.shortage), *self.clauses
+        return describe_shortage(self.shortage), *shortage_details(self.shortage), *self.clauses
+
+    @property
+    def first_fact(self) -> Phrase:
+        """The first fact, with the fact that it announces if it ends with `:`. Empty without facts."""
+        facts = iter(self.facts)
+        first = next(facts, ())
+        second = next(facts, ())
+        return (*first, " ", *second) if second and _ends_with_colon(first) else first
+
+    def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> "Finding":
+        """Return a copy that `shortage` explains. A shortage that stops the whole job is the summary."""
+        if isinstance(shortage, QuotaShortage):
+            return msgspec.structs.replace(self, summary=describe_quota_shortage(shortage), shortage=shortage)
+        is_whole_cause = self.needs_change and not shortage.runs_in_turn
+        summary = describe_shortage(shortage) if is_whole_cause else self.summary
+        row = shortage.rows[0]
+        resource = row.resource if row.usable and not is_unlisted(row.resource) else self.resource
+        return msgspec.structs.replace(self, summary=summary, shortage=shortage, resource=resource)
+
+    def with_endless_jobs(self, endless: EndlessJobs | None) -> "Finding":
+        """Return a copy whose summary names the `endless` jobs, if any. Its shortage must be final."""
+        if endless is None:
+            return self
+        cause = self if self.shortage is None else self.with_shortage(self.shortage.with_endless_jobs())
+        summary = (*cause.summary, "; ", *endless.describe())
+        return msgspec.structs.replace(cause, summary=summary, endless=endless)
+
+    @property
+    def sentence(self) -> Phrase:
+        """The summary and the clauses joined into one sentence. No `;` follows a clause ending in `:`."""
+        facts = self.facts
+        words = [] if self.summary in facts else list(self.summary)
+        gap = ": " if words else ""
+        if self.standing:
+            words.insert(0, f"it {self.standing}; ")
+        for clause in facts:
+            words += (gap, *clause)
+            gap = " " if _ends_with_colon(clause) else "; "
+        return tuple(words)
+
+    def with_clauses_after_first(self, more: Iterable[Phrase]) -> "Finding":
+        """Return a copy with extra clauses after the first fact, where short output will not cut them."""
+        place = 2 if self.clauses and _ends_with_colon(self.clauses[0]) else 1
+        return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
+
+    def without_wait_remedy(self) -> "Finding":
+        kept = tuple(each for each in self.remedies if each.kind != Fix.WAIT_FOR_JOBS)
+        return msgspec.structs.replace(self, remedies=kept)
+
+    @property
+    def needs_change(self) -> bool:
+        """Whether this cause blocks the job, now or at a later stage, until something is changed."""
+        return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
+
+    @property
+    def lacks_nodes(self) -> bool:
+        return self.needs_change and self.refusal is Refusal.BY_NODES
+
+    @property
+    def needs_test_of_waiting(self) -> bool:
+        """Whether only a copy of the cluster can tell if the end of other jobs lifts this cause."""
+        lacks_quota = self.has(Trait.LACKS_ROOM_BEFORE_NODES) or self.code == Code.QUEUE_NO_RECLAIM
+        is_settled = self.never or self.is_unmodelled
+        return self.needs_change and (self.refusal is not None or lacks_quota) and not is_settled
+
+    @property
+    def is_contention(self) -> bool:
+        """Whether the job lacks nodes or quota that other jobs may use. Only a test tells if they do."""
+        return self.needs_test_of_waiting and self.refusal is not Refusal.OUTRIGHT
+
+    @property
+    def leaves_placement_open(self) -> bool:
+        """Whether ganger cannot tell if the job gets its nodes, or passes the queue of its scheduler."""
+        is_unknown = self.status is Effect.UNKNOWN and not self.is_about_unread
+        return is_unknown and (self.stage is Stage.SCHEDULING or self.code == Code.QUEUE_NOT_JUDGED)
+
+    @property
+    def is_about_capacity(self) -> bool:
+        """Whether the finding concerns nodes or quota, rather than a rule that applies to each Pod."""
+        is_of_nodes = self.stage is Stage.SCHEDULING and self.code != Code.SCHEDULING_MINIMUM
+        return is_of_nodes or self.has(Trait.LACKS_ROOM_BEFORE_NODES)
+
+
+def _ends_with_colon(clause: Phrase) -> bool:
+    return bool(clause) and str(clause[-1]).endswith(":")

@@ -1,0 +1,53 @@
+"""Sorts findings, so that the first is the main reason of an answer."""
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.phrase import Phrase
+from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.finding import Effect, Finding
+from ganger.interpreting.findings.repeats import with_repeats
+from ganger.interpreting.findings.shortage import NodeShortage
+from ganger.interpreting.findings.shortage_words import main_obstacle
+
+_RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
+
+
+def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
+    """Sort findings so that the main reason is first: by severity, then causes before their effects.
+
+    A job ahead is not the main reason beside a cause that waiting does not lift.
+    The sort is stable. Codes of absent findings are dropped from `results_from`, and `repeats` is set.
+    """
+    every = list(findings)
+    related = with_repeats([_with_present_causes(finding, every) for finding in every])
+    lasts = any(
+        each.status is Effect.BLOCKS and not (each.is_contention or each.is_unmodelled) for each in every
+    )
+    return sorted(
+        related,
+        key=lambda each: (
+            _RANKS[each.status],
+            bool(each.results_from),
+            lasts and each.has(Trait.BEHIND_OTHERS),
+        ),
+    )
+
+
+def main_detail_of(cause: Finding) -> Phrase:
+    """Return the one fact that the summary lacks most. A lack of capacity often needs none."""
+    if cause.summary not in cause.facts:
+        return cause.first_fact
+    return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
+
+
+def _is_cause_of(other: Finding, finding: Finding) -> bool:
+    return other.code in finding.results_from or (other.is_blocking and other.stage in finding.results_from)
+
+
+def _with_present_causes(finding: Finding, findings: Sequence[Finding]) -> Finding:
+    if not finding.results_from:
+        return finding
+    return replace(finding, results_from=tuple(each.code for each in findings if _is_cause_of(each, finding)))

@@ -1,0 +1,492 @@
+"""Puts a shortage into words. The terminal, the page, stories and `whatif` all show these sentences."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Private, Ref, RefList, join_first_few
+from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
+from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
+from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few, plural
+from ganger.interpreting.findings.shortage import (
+    Choice,
+    GangPart,
+    Holder,
+    Horizon,
+    NodeShortage,
+    NodesWithTrait,
+    Replicas,
+    ShortageRow,
+    Topology,
+    Unit,
+)
+from ganger.interpreting.findings.shortage_resources import amount_with_name, is_devices, is_host_port
+
+MAX_TRAITS: Final = 4
+_PLURAL_VERBS: Final = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
+
+
+def describe_shortage(shortage: NodeShortage) -> Phrase:
+    """Return the cause in one sentence, such as `it needs 14 nodes with pool=h100, and there are 12`."""
+    row = shortage.rows[0]
+    if not shortage.topology:
+        return _describe_row(shortage, row)
+    topology = shortage.topology[-1]
+    if topology.domain is None:
+        return _describe_missing_domain(shortage, topology)
+    if topology.replicas is not None:
+        return (_describe_replicas(shortage, topology, topology.replicas),)
+    if topology.is_pinned:
+        return _describe_row(shortage, row)
+    within = ", within" if row.unit is Unit.AMOUNT else " in"
+    need = f"{_need_text(row, shortage.horizon)}{within} one {topology.noun}"
+    best = f"the best {topology.noun}, {topology.domain}, has {_domain_room_text(row, shortage.horizon)}"
+    return (*_subject(shortage, row, "needs"), f" {need}; {best}")
+
+
+def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
+    """Yield the facts behind `describe_shortage`: the groups, their nodes, and the jobs that use these."""
+    for place in shortage.disks:
+        yield (place,)
+    if shortage.choice is not None:
+        yield (_describe_choice(shortage.choice),)
+        if shortage.choice.needed == 1:
+            yield ("the figures and remedies are for starting one of them, not all",)
+    if shortage.groups:
+        yield (f"{_pod_counts_text(shortage.groups)} must start together",)
+    for topology in shortage.topology:
+        yield from _topology_details(shortage, topology)
+    for row in shortage.rows:
+        if shortage.topology and shortage.topology[-1].domain is None:
+            yield from _domains_of_row(shortage, row)
+            continue
+        if row is not shortage.rows[0]:
+            yield _describe_row(shortage, row)
+        yield from _pod_details(shortage, row)
+        if row is shortage.rows[0] or row.usable != shortage.rows[0].usable:
+            yield from _node_details(shortage, row)
+            yield from _holder_details(row.holders)
+    for nodes in shortage.unusable_elsewhere[:MAX_TRAITS]:
+        yield (f"in {_other_domain_text(shortage)}, {describe_nodes(nodes)}",)
+    yield from map(_describe_ruled_out_domain, shortage.ruled_out)
+    for group, own in shortage.hopeless:
+        yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
+
+
+def main_obstacle(shortage: NodeShortage) -> Phrase:
+    """Return the fact that says why nodes cannot be used; empty if they are only too few, small or busy."""
+    row = shortage.rows[0]
+    obstacles = {(row.unmet_labels,), *_unusable_node_details(row)}
+    return next((fact for fact in shortage_details(shortage) if fact in obstacles), ())
+
+
+def describe_nodes(nodes: NodesWithTrait) -> str:
+    """Return a text such as `n[1-3] are cordoned`."""
+    verb = by_count(len(nodes.names), nodes.verb, _PLURAL_VERBS[nodes.verb])
+    return f"{first_few(compress_names(nodes.names))} {verb} {nodes.trait}"
+
+
+def at_best_suffix(room: int, *, has_endless_jobs: bool) -> str:
+    """Return the words which say that `room` was counted after the end of the jobs that can end."""
+    if not has_endless_jobs:
+        return ", even after running jobs end"
+    return " at best" if room else ""
+
+
+# The need and the room
+
+
+def _describe_choice(choice: Choice) -> str:
+    groups = _part_names(choice.groups)
+    if choice.needed == 1:
+        return f"{groups} need not wait for each other, but none of them has room"
+    return f"it needs any {choice.needed} of the groups {groups}"
+
+
+def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
+    if row.unmet_labels:
+        return (*_subject(shortage, row, "selects"), " no existing node")
+    where = _domain_text(shortage)
+    if row.requests[row.resource] > row.largest_after_daemons and row.unit is not Unit.AMOUNT:
+        return (*_subject(shortage, row, "requests"), f" {_oversized_text(row, where)}")
+    need = _need_text(row, shortage.horizon)
+    return (*_subject(shortage, row, "needs"), f" {need}{where}, {_room_text(row, shortage.horizon)}")
+
+
+def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
+    """Return who the row is about, followed by `verb` in the right number."""
+    plural_verb = verb.removesuffix("s")
+    if shortage.runs_in_turn and row.placed and row.needed == 1:
+        return (f"to run one more Pod, it {verb}",)
+    if shortage.runs_in_turn:
+        return (by_count(row.needed, f"its next Pod {verb}", f"to run all its Pods at once, it {verb}"),)
+    part, *others = row.parts
+    need_counts_pods = row.unit is Unit.PODS and row.needed > 1 and bool(row.usable)
+    if row.has_other_shapes and not (part.name or need_counts_pods or shortage.enclosing_group):
+        count = row.parts[part] + (row.placed if shortage.horizon is Horizon.IF_EMPTY else 0)
+        return (f"{count} of its Pods {by_count(count, verb, plural_verb)}",)
+    if not part.name or (others and (row.is_whole_job or part.role_size)):
+        return (shortage.enclosing_group, f" {verb}") if shortage.enclosing_group else (f"it {verb}",)
+    if others and shortage.topology and (group := shortage.topology[-1].group.group):
+        return (group, f" {verb}")
+    if others:
+        return (f"{_part_names(row.parts)} {plural_verb}",)
+    if part.role_size:
+        return (by_count(part.role_size, f"its {part.name} Pod {verb}", f"its role {part.name} {verb}"),)
+    return (part.group or part.name, f" {verb}")
+
+
+def _oversized_text(row: ShortageRow, where: str) -> str:
+    request = row.requests[row.resource]
+    per_pod = " per Pod" if row.needed > 1 else ""
+    kind = _with_selector(row) or ("" if row.resource in row.gpus else _with_gpus(row))
+    node = f"node{kind}{where}"
+    if not row.largest and row.resource == PODS:
+        return f"1 Pod slot{per_pod}, and {POD_LIMIT_FIELD} is missing or 0 on every {node}"
+    if row.largest and is_host_port(row.resource):
+        return f"{row.resource}, which a DaemonSet uses on every {node}"
+    if not row.largest:
+        return f"{_amount_text(row.resource, request)}{per_pod}, and no {node} has any"
+    if request > row.largest:
+        asked, largest = format_amount_pair(row.resource, request, row.largest)
+        usable = " that it can use" if is_devices(row.resource) else ""
+        return f"{asked} {row.resource}{per_pod}, and the largest {node} has only {largest}{usable}"
+    asked, left = format_amount_pair(row.resource, request, row.largest_after_daemons)
+    wanted = f"{amount_with_name(asked, row.resource)}{per_pod}"
+    return f"{wanted}, and the largest {node} has only {left} beside its DaemonSets"
+
+
+def _need_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return what the Pods need. The size of a cluster is compared with all Pods, also those that run."""
+    selector = f" ({row.selector})" if row.selector else ""
+    if row.unit is Unit.AMOUNT:
+        needed, _ = format_amount_pair(row.resource, row.needed, row.room[horizon])
+        return f"{needed} {row.resource} in all{selector}"
+    requests = _requests_text(row)
+    if horizon is Horizon.IF_EMPTY:
+        total = row.needed + row.placed
+        if row.unit is Unit.NODES:
+            return f"{by_count(total, 'a node', f'{total} nodes')}{_with_needed_traits(row)}"
+        return f"room for {count_noun(total, 'Pod')} of {requests}{selector}"
+    more = "more " if row.placed else ""
+    if row.needed == 1 and not row.beside:
+        return f"{'1 more node' if row.placed else 'a node'} with {requests} free{selector}"
+    if row.unit is Unit.NODES:
+        return f"{count_noun(row.needed, f'{more}node')} with {requests} free{selector}"
+    return f"room for {count_noun(row.needed, f'{more}Pod')} of {requests}{selector}"
+
+
+def _with_needed_traits(row: ShortageRow) -> str:
+    """Return what tells the needed nodes from the others. Every node has every host port."""
+    if row.selector:
+        return _with_selector(row)
+    return _with_gpus(row) if is_host_port(row.resource) else f" with {_requests_text(row)}"
+
+
+def _room_text(row: ShortageRow, horizon: Horizon) -> str:
+    room = row.room[horizon]
+    counts_nodes = row.unit is Unit.NODES or (row.unit is Unit.PODS and row.needed == 1)
+    if horizon is Horizon.IF_EMPTY:
+        room += row.placed
+        if not row.usable:
+            return f"and {_none_usable_text(row)}"
+        if row.unit is Unit.NODES and not row.beside:
+            if (total := _count_nodes_as_needed(row)) > room:
+                return f"and can use only {room} of the {total}"
+            return f"and there {by_count(room, 'is', 'are')} only {room}"
+    elif counts_nodes and not row.beside:
+        nodes = f"{room or 'none'}{_usable_text(row)}"
+        if horizon is Horizon.AT_BEST:
+            later = at_best_suffix(room, has_endless_jobs=row.has_endless_jobs)
+            return f"and {'only ' if room else ''}{nodes} will have that{later}"
+        return f"{nodes} {by_count(room or 1, 'has', 'have')} that"
+    if row.unit is Unit.PODS and not room:
+        return f"and none fits{_conditions_text(row, horizon)}"
+    is_about_some_groups = sum(part.group is not None for part in row.parts) > 1 and not row.is_whole_job
+    nodes = "the usable nodes" if is_about_some_groups or _usable_text(row) else "its nodes"
+    return f"and {nodes} have {_domain_room_text(row, horizon)}"
+
+
+def _usable_text(row: ShortageRow) -> str:
+    """Limit a count of nodes to the usable nodes, if other nodes may have as much free."""
+    return " that it can use" if row.unusable_count or row.reserved else ""
+
+
+def _none_usable_text(row: ShortageRow) -> str:
+    count = _count_nodes_as_needed(row)
+    if not count:
+        return "there is none"
+    if row.unit is Unit.NODES:
+        return by_count(count, "cannot use the only one", f"can use none of the {count}")
+    return by_count(count, "cannot use the only suitable node", f"can use none of the {count} suitable nodes")
+
+
+def _count_nodes_as_needed(row: ShortageRow) -> int:
+    """Count the nodes that match the words of the need: its selector, or else its requests."""
+    if row.selector or is_host_port(row.resource):
+        return len(row.usable) + row.unusable_count
+    return len(row.usable) + sum(len(nodes.names) for nodes in row.closed)
+
+
+def _domain_room_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return the room as the object of `has`: `2`, `room for 5` or `16 free`."""
+    room = row.room[horizon]
+    if horizon is Horizon.IF_EMPTY:
+        room += row.placed
+    if row.unit is Unit.AMOUNT:
+        _, amount = format_amount_pair(row.resource, row.needed, room)
+        text = f"only {amount}" if horizon is Horizon.IF_EMPTY else f"{amount} free"
+    elif row.unit is Unit.PODS or row.beside:
+        text = f"room for {room}" if room else "no room left"
+    else:
+        text = f"{room or 'none'}{_usable_text(row)}"
+    return text + _conditions_text(row, horizon)
+
+
+def _conditions_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return beside which Pods, and when, the room is counted."""
+    text = ""
+    if row.beside:
+        text += f" beside {_part_names(row.beside) or 'its other Pods'}"
+    elif row.has_other_own_pods and horizon is not Horizon.NOW:
+        is_in_tree = any(part.group for part in row.parts)
+        text += " beside the running Pods of its tree" if is_in_tree else " beside its running Pods"
+    if horizon is Horizon.AT_BEST:
+        text += at_best_suffix(row.room[horizon], has_endless_jobs=row.has_endless_jobs)
+    if horizon is Horizon.IF_EMPTY and row.unit is Unit.PODS:
+        text += ", even without other jobs"
+    return text
+
+
+# Topology
+
+
+def _describe_missing_domain(shortage: NodeShortage, topology: Topology) -> Phrase:
+    who = topology.group.group or topology.group.name or "it"
+    if any(row.domains for row in shortage.rows):
+        return (who, f" must be in one {topology.noun}, and no {topology.noun} suits all its Pods")
+    return (who, f" must be in one {topology.noun}, and its nodes have no value for the label {topology.key}")
+
+
+def _describe_ruled_out_domain(shortage: NodeShortage) -> Phrase:
+    topology, *inner = shortage.topology
+    row = shortage.rows[0]
+    verdict = "does not fit now either" if shortage.horizon is Horizon.NOW and row.usable else "is ruled out"
+    opening = f"{topology.noun} {topology.domain} {verdict}: "
+    if inner:
+        return (opening, "there, ", *describe_shortage(shortage))
+    if row.usable:
+        room = _domain_room_text(row, shortage.horizon)
+        lack = f" {_need_text(row, shortage.horizon)}, and {topology.domain} has {room}"
+    else:
+        unusable = [*map(describe_nodes, (*row.closed, *row.too_small))]
+        obstacle = "; ".join(unusable[:MAX_TRAITS]) or f"{topology.domain} has none"
+        lack = f" nodes with {row.selector or _requests_text(row)}, and {obstacle}"
+    return (opening, *_subject(shortage, row, "needs"), lack)
+
+
+def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
+    topology = shortage.topology[-1]
+    if row.domains:
+        noun = by_count(len(row.domains), topology.noun, plural(topology.noun))
+        where = f"which it can use only in {noun} {first_few(row.domains)}"
+    else:
+        where = f"and no such node that it can use is in any {topology.noun}"
+    yield (*_subject(shortage, row, "needs"), f" nodes with {row.selector or _requests_text(row)}, {where}")
+    yield from _unusable_node_details(row)
+
+
+def _describe_replicas(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> str:
+    needed = len(replicas.groups)
+    fitting = len(replicas.fitting)
+    later = ""
+    if shortage.horizon is Horizon.AT_BEST:
+        later = at_best_suffix(fitting, has_endless_jobs=shortage.rows[0].has_endless_jobs)
+    if replicas.need_own_domains:
+        in_each = _need_text(shortage.rows[0], shortage.horizon)
+        need = f"{needed} {plural(topology.noun)} that each have {in_each}"
+        return f"it needs {need}, {fitting or 'none'} {by_count(fitting or 1, 'has', 'have')} that{later}"
+    if shortage.horizon is Horizon.IF_EMPTY:
+        later = ", even on empty nodes"
+    room = f"there is room for {fitting or 'none'}{later}"
+    return f"it needs room for {needed} groups, each within one {topology.noun}, and {room}"
+
+
+def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Phrase]:
+    domain = f"{topology.noun} {topology.domain}"
+    innermost = shortage.topology[-1]
+    if innermost.is_pinned and topology is not innermost:
+        return
+    if topology.is_pinned:
+        yield (f"members already run in {domain}, so the others must run there, too",)
+    elif topology is not innermost:
+        who = topology.group.group or topology.group.name or "it"
+        yield (who, f" must be in one {topology.noun}; these figures are for the best, {topology.domain}")
+    if topology.replicas is not None:
+        yield from _replica_details(shortage, topology, topology.replicas)
+    if topology.passed_over:
+        has = by_count(len(topology.passed_over), "has", "have")
+        if shortage.horizon is Horizon.NOW:
+            room = "more room now, but too little even when jobs end"
+        else:
+            room = "more room, but would be too small even without other jobs and services"
+        yield (f"{first_few(topology.passed_over)} {has} {room}",)
+    if topology.unlabelled:
+        yield (
+            describe_nodes(
+                NodesWithTrait(topology.unlabelled, "has", f"no value for the label {topology.key}")
+            ),
+        )
+
+
+def _replica_details(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> Iterator[Phrase]:
+    row = shortage.rows[0]
+    if not replicas.need_own_domains:
+        yield (f"{_part_names(replicas.groups)} each need at least {_need_text(row, shortage.horizon)}",)
+    room = _domain_room_text(row, shortage.horizon)
+    if not replicas.fitting:
+        yield (f"the best {topology.noun}, {topology.domain}, has {room}",)
+        return
+    count = len(replicas.fitting)
+    fit = f"{count_noun(count, 'group')} {by_count(count, 'fits', 'fit')}"
+    nearest = f"for the next group, the best {topology.noun}, {topology.domain}, has {room}"
+    yield (f"{fit} in {first_few(dict.fromkeys(replicas.fitting))}; {nearest}",)
+
+
+def _other_domain_text(shortage: NodeShortage) -> str:
+    noun = shortage.topology[-1].noun
+    domain, *others = shortage.domains_elsewhere
+    return f"another {noun}" if others else f"{noun} {domain}"
+
+
+def _domain_text(shortage: NodeShortage) -> str:
+    return "".join(f" in {each.noun} {each.domain}" for each in shortage.topology[-1:])
+
+
+# The Pods, their nodes, and the jobs there
+
+
+def _pod_counts_text(parts: Mapping[GangPart, int]) -> str:
+    return _join_names([f"{part.name} ({count_noun(pods, 'Pod')})" for part, pods in parts.items()])
+
+
+def _pod_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
+    is_one_of_replicas = any(each.replicas for each in shortage.topology)
+    if len(row.parts) > 1 and row.parts != shortage.groups and not is_one_of_replicas:
+        yield (f"this counts {_pod_counts_text(row.parts)}",)
+    if shortage.horizon is Horizon.IF_EMPTY and row.unit is Unit.NODES and row.usable:
+        pods = f"each of {_pods_text(row)}"
+        yield (f"{pods} requests {_requests_text(row)}, and needs a node of its own",)
+
+
+def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
+    if row.unmet_labels:
+        yield (row.unmet_labels,)
+    if not (row.usable or row.closed) and row.requests[row.resource] > row.largest_after_daemons:
+        return
+    total = len(row.usable) + row.unusable_count
+    if shortage.horizon is Horizon.IF_EMPTY:
+        if row.usable and row.unit is not Unit.NODES:
+            verb = by_count(sum(row.parts.values()) + row.placed, "does", "do")
+            usable = by_count(len(row.usable), "the only node", f"the {len(row.usable)} nodes")
+            names = first_few(compress_names(row.usable))
+            yield (f"{_pods_text(row)} {verb} not fit on {usable} that it can use: {names}",)
+    elif total > 1 and row.in_use:
+        verbs = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
+        kind = f" that {_selecting_group(row)} selects" if row.selector else _with_gpus(row)
+        nodes = f"nodes{kind}{_domain_text(shortage)}"
+        unusable = f", and {row.unusable_count} more cannot be used" if row.unusable_count else ""
+        share = _share_text(row.in_use, total)
+        yield (f"{share} {nodes} {by_count(row.in_use, *verbs)} in use{unusable}",)
+    yield from _unusable_node_details(row)
+    if row.reserved:
+        whom = describe_nominated_pods(shortage.nominated, shortage.daemon_pods) or ("another job",)
+        yield (describe_nodes(NodesWithTrait(row.reserved, "has", "capacity reserved for ")), *whom)
+    if row.nearest:
+        free, _ = format_amount_pair(row.resource, row.nearest_free, row.requests[row.resource])
+        limit = "only" if shortage.horizon is Horizon.NOW else "at best"
+        each = " each" if len(row.nearest) > 1 else ""
+        trait = f"{limit} {amount_with_name(free, row.resource)} free{each}"
+        yield (describe_nodes(NodesWithTrait(row.nearest, "has", trait)),)
+
+
+def _selecting_group(row: ShortageRow) -> str:
+    part, *others = row.parts
+    return part.name if part.group and row.has_other_shapes and not others else "it"
+
+
+def _share_text(count: int, total: int) -> str:
+    if count < total:
+        return f"{count} of the {total}"
+    return "both" if total == 2 else f"all {total}"
+
+
+def _unusable_node_details(row: ShortageRow) -> Iterator[Phrase]:
+    traits = (*row.closed, *row.too_small)
+    for nodes in traits[:MAX_TRAITS]:
+        yield (describe_nodes(nodes),)
+    if others := sorted(name for nodes in traits[MAX_TRAITS:] for name in nodes.names):
+        yield (describe_nodes(NodesWithTrait(tuple(others), "is", "unusable for other reasons")),)
+
+
+def _holder_details(holders: Sequence[Holder]) -> Iterator[Phrase]:
+    lines: dict[tuple[str, bool], list[Holder]] = {}
+    for holder in holders:
+        lines.setdefault((holder.resource, holder.is_service), []).append(holder)
+    for (resource, is_service), alike in lines.items():
+        what = "Pod slots" if resource == PODS else resource
+        verb = "are" if resource == PODS or is_devices(resource) else "is"
+        named = [*map(_describe_holder, alike[:MAX_SHOWN]), *[()] * (len(alike) - MAX_SHOWN)]
+        lasting = by_count(len(alike), ", which does not end", ", which do not end") if is_service else ""
+        yield (f"{what} {verb} used by ", *join_first_few(named), lasting)
+
+
+def _describe_holder(holder: Holder) -> Phrase:
+    amount = format_amount(holder.resource, holder.amount)
+    if is_host_port(holder.resource):
+        amount = f"on {count_noun(holder.amount, 'node')}"
+    if holder.job is None:
+        return (f"its own Pods ({amount})",)
+    return holder.job, Private(holder.job, f" ({amount}{holder.age})", "")
+
+
+def _pods_text(row: ShortageRow) -> str:
+    count = sum(row.parts.values()) + row.placed
+    return f"{'its' if row.is_whole_job else 'the'} {by_count(count, 'Pod', f'{count} Pods')}"
+
+
+def _with_selector(row: ShortageRow) -> str:
+    return f" with {row.selector}" if row.selector else ""
+
+
+def _with_gpus(row: ShortageRow) -> str:
+    return f" with {_join_names(row.gpus)}" if row.gpus else ""
+
+
+def _requests_text(row: ShortageRow) -> str:
+    return _join_names([_amount_text(*request) for request in row.requests.items()])
+
+
+def _amount_text(resource: str, amount: int) -> str:
+    if resource == PODS:
+        return count_noun(amount, "Pod slot")
+    return amount_with_name(format_amount(resource, amount), resource)
+
+
+def _part_names(parts: Iterable[GangPart]) -> str:
+    return _join_names([part.name for part in parts if part.name])
+
+
+def _join_names(names: Sequence[str]) -> str:
+    if 1 < len(names) <= MAX_SHOWN:
+        return f"{', '.join(names[:-1])} and {names[-1]}"
+    return first_few(names)
+
+
+def describe_nominated_pods(preemptors: Sequence[Ref], daemon_pods: Sequence[Ref]) -> Phrase:
+    """Name the Pods for which capacity is reserved. The phrase is empty if there are none."""
+    by_nomination = (RefList(tuple(preemptors)), ", by nomination") if preemptors else ()
+    if not daemon_pods:
+        return by_nomination
+    verbs = by_count(len(daemon_pods), "is pending and belongs", "are pending and belong")
+    of_daemon_sets = (RefList(tuple(daemon_pods)), f", which {verbs} to a DaemonSet")
+    return (*by_nomination, ", and for ", *of_daemon_sets) if preemptors else of_daemon_sets

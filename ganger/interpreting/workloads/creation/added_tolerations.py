@@ -1,0 +1,156 @@
+"""The tolerations that an API server adds to Pods which request GPUs, or another extended resource.
+
+Source: Kubernetes, the admission plugin ExtendedResourceToleration. No API says whether it is enabled, but
+Pods show it: one has the plugin's toleration although the template of its job lacks it, and no Pod since
+then is without it. Users write the same toleration by hand, so a Pod whose job was not read shows nothing.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from ganger.domain.kube.job_indexes import JOB_NAME
+from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_toleration
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.state import State
+from ganger.domain.state.totals import is_extended_resource
+from ganger.interpreting.creation.containers import SIDES, containers_of, declared_requests_or_limits
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.interpreting.workloads.jobs.reader import JobReader
+from ganger.interpreting.workloads.jobs.registry import readers_in
+
+_EFFECT: Final = "NoSchedule"
+_MANAGED_BY_KUEUE: Final = "kueue.x-k8s.io/managed"
+"""Kueue adds the tolerations of a flavor to such a Pod, and not to its template."""
+_MAX_JOBS: Final = 200
+"""Only the templates of the jobs with the newest Pods are read."""
+
+
+def added_tolerations(state: State, spec: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Return the tolerations that ExtendedResourceToleration would add to a Pod, if a taint needs them."""
+    return [_toleration_for(resource) for resource in _auto_tolerated_resources(state, spec)]
+
+
+def describe_added_tolerations(state: State, spec: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return a sentence for each toleration that the API server is assumed to add to a Pod.
+
+    The sentences name no other Pod, so any tenant may read them.
+    """
+    return tuple(
+        f"It is assumed that the cluster adds the toleration for {resource}:{_EFFECT} to Pods that request "
+        f"{resource}, since another Pod has it although its template does not."
+        for resource in _auto_tolerated_resources(state, spec)
+    )
+
+
+def _toleration_for(resource: str) -> dict[str, str]:
+    return {"key": resource, "operator": "Exists", "effect": _EFFECT}
+
+
+def _auto_tolerated_resources(state: State, spec: Mapping[str, Any]) -> list[str]:
+    resources = []
+    for resource in sorted(_requested_extended_resources(spec)):
+        own = _tolerations_in(spec)
+        is_needed = any(
+            not is_taint_tolerated(taint, own) for taint in _no_schedule_taints(state).get(resource, ())
+        )
+        shown = partial(_cluster_adds_toleration, state, resource)
+        if is_needed and state.cached((__name__, resource), state.position, shown):
+            resources.append(resource)
+    return resources
+
+
+def _requested_extended_resources(spec: Mapping[str, Any]) -> set[str]:
+    names = (
+        name
+        for each in containers_of(spec)
+        for side in SIDES
+        for name in declared_requests_or_limits(each, side)
+    )
+    return {name for name in names if "/" in name and is_extended_resource(name)}
+
+
+def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
+    return [
+        parse_toleration(each.fields) for each in ManifestSection(spec, ("spec",)).items_of("tolerations")
+    ]
+
+
+@once_per_state
+def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
+    """Return the NoSchedule taints of all nodes, grouped by taint key."""
+    found = defaultdict(set)
+    for node in state.nodes.names():
+        for taint in state.nodes.facts(node).taints:
+            if taint.effect == _EFFECT:
+                found[taint.key].add(taint)
+    return found
+
+
+def _cluster_adds_toleration(state: State, resource: str) -> bool:
+    """Whether existing Pods show that ExtendedResourceToleration is active for this resource."""
+    added = parse_toleration(_toleration_for(resource))
+    having, last_without = [], -1
+    for pod in list(state.pods.values()):
+        if pod.spec.extended and any(each.resource == resource for each in pod.spec.extended):
+            if added in pod.spec.shape.tolerations:
+                having.append(pod)
+            else:
+                last_without = max(last_without, pod.created_us)
+    since = sorted((pod for pod in having if pod.created_us > last_without), key=lambda pod: -pod.created_us)
+    readers = [
+        reader for reader in readers_in(state).values() if state.read_objects.get(reader.declared.name)
+    ]
+    tried = set()
+    for pod in since:
+        if (found := _guess_job_by_name(state, readers, pod)) is None or found[1].arrival in tried:
+            continue
+        if _template_lacks_toleration(*found, pod, added):
+            return True
+        tried.add(found[1].arrival)
+        if len(tried) == _MAX_JOBS:
+            break
+    return False
+
+
+def _guess_job_by_name(
+    state: State, readers: Sequence[JobReader], pod: Pod
+) -> tuple[JobReader, ReadObject] | None:
+    """Find a Pod's job by name prefix, and return it with its reader; None if absent or ambiguous.
+
+    The name is used because the State does not store the ownerReferences of Pods.
+    """
+    labels, key = dict(pod.labels), pod.key
+    if _MANAGED_BY_KUEUE in labels:
+        return None
+    named = labels.get(JOB_NAME) or labels.get("job-name")
+    while "/" in (key := key.rpartition("-")[0]):
+        kinds = ((reader, state.read_objects[reader.declared.name].get(key)) for reader in readers)
+        if jobs := [(reader, job) for reader, job in kinds if job is not None]:
+            is_certain = len(jobs) == 1 and named in (None, key.partition("/")[2])
+            return jobs[0] if is_certain else None
+    return None
+
+
+def _template_lacks_toleration(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> bool:
+    """Whether the Pod was made from its job's current templates, and none could supply the toleration."""
+    manifest = job.manifest
+    metadata = ManifestSection(manifest).at("metadata")
+    try:
+        created, is_edited = metadata.time("creationTimestamp"), metadata.number("generation", 1) > 1
+        is_older = job.arrival < pod.arrival if created is None else created <= pod.created_us
+        if not is_older or (is_edited and reader.declared.name != "Job.batch"):
+            return False  # the template of a Job cannot change while it has Pods
+        specs = [
+            ManifestSection(role.template or {}).at("spec").fields
+            for role in reader.parse_job(manifest).roles
+        ]
+        could_give = (
+            not spec or spec.get("runtimeClassName") or added in _tolerations_in(spec) for spec in specs
+        )
+        return not any(could_give) and any(added.key in _requested_extended_resources(spec) for spec in specs)
+    except (ValueError, AttributeError, TypeError):
+        return False  # an invalid job shows nothing, and `why` explains what is wrong with it

@@ -1,0 +1,395 @@
+"""Turns the lives of a job's Pods into the job's runs, with their size, waits and stops.
+
+The Pods are counted at each time at which a count changes. A Pod that has succeeded counts as running, and a
+Pod that went down in a stop counts only until that stop, however long it takes to end.
+
+1. A job waits from its creation until the Pods that it needs run at the same time.
+2. It then runs until it falls below what it needs, or has no running Pod. Without a minimum, it does not
+   need the Pods that it wants after scaling up, and the Pod of a further completion only needs a node.
+   A service that loses some of its Pods without a stop, as in a rollout, goes on running.
+3. After that it waits again, unless a user has suspended it, or it is only being taken down.
+"""
+
+import enum
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby, pairwise, takewhile
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.interpreting.findings.stops import SLOW_END_US, Stop
+from ganger.interpreting.workloads.lives.demand import DatedDemand
+from ganger.interpreting.workloads.lives.members import members_of
+from ganger.interpreting.workloads.lives.pod_life import PodLife
+
+ONE_POD_IS_ENOUGH: Final = (DatedDemand(needs=1),)
+
+_REACTION_US: Final = 60 * SECOND
+"""A run that ends so soon after a stop has ended because of that stop."""
+_FIRST_PODS_US: Final = 2 * SECOND
+"""Pods that were created so soon after their job have replaced no others."""
+
+_ACTIVE, _BOUND, _RUNNING, _SUCCEEDED, _VACANT, _DEMAND = _COUNTERS = range(6)
+"""A member is vacant from the end of its Pod until its replacement. `_DEMAND` is an index of the demands."""
+
+
+class Activity(enum.IntEnum):
+    """What a job does in a period. The first three are waits."""
+
+    LACKS_PODS = 0
+    """It has lost Pods, which are not replaced yet."""
+    LACKS_NODES = 1
+    """It waits for a queue or a scheduler, or for its first Pods."""
+    STARTS = 2
+    """The Pods that it needs have nodes, but do not run."""
+    RUNS = 3
+    SUSPENDED = 4
+    IDLE = 5
+
+
+class SteadyPeriod(msgspec.Struct, gc=False):
+    """A time in which a job's counts do not change. `until` is LATEST while it lasts.
+
+    `size` is how many Pods the job wants. `is_partial` means that some of them have nodes, and others not.
+    """
+
+    since: int
+    until: int
+    activity: Activity
+    size: int
+    is_partial: bool
+
+    @property
+    def is_wait(self) -> bool:
+        return self.activity < Activity.RUNS
+
+
+class Run(NamedTuple):
+    """A time in which a job ran. `ended` is LATEST while it lasts.
+
+    `size` is the most Pods that the job wanted at once in the run. `waited` is the length of the waits since
+    the run before. `stops` are those in the run, including the stop that ended it.
+    """
+
+    started: int
+    ended: int
+    size: int
+    waited: int
+    stops: tuple[Stop, ...]
+
+    def continued_by(self, later: "Run") -> "Run":
+        return self._replace(
+            ended=later.ended, size=max(self.size, later.size), stops=self.stops + later.stops
+        )
+
+
+class JobLife(NamedTuple):
+    """A job's periods, which follow each other without a gap.
+
+    `bound` is when the Pods that it needs first had nodes, and `started` when they first ran.
+    """
+
+    periods: Sequence[SteadyPeriod]
+    bound: int | None
+    started: int | None
+    stops: Sequence[Stop]
+
+    @property
+    def over(self) -> int | None:
+        """Return since when the job wants no Pods any more; None if it does."""
+        is_over = self.periods and self.periods[-1].activity is Activity.IDLE
+        return self.periods[-1].since if is_over else None
+
+    @property
+    def waits_since(self) -> int | None:
+        """Return when the job's present wait began; None if it does not wait."""
+        waits = takewhile(lambda each: each.is_wait, reversed(self.periods))
+        return min((each.since for each in waits), default=None)
+
+    def runs(self) -> list[Run]:
+        runs: list[Run] = []
+        pause: list[SteadyPeriod] = []
+        first_stop = 0
+        for is_run, group in groupby(self.periods, lambda each: each.activity is Activity.RUNS):
+            periods = list(group)
+            if not is_run:
+                pause = periods
+                continue
+            started = periods[0].since
+            ended = periods[-1].until
+            # A stop in whole seconds can seem older than the short run that it has ended.
+            earliest = started - SECOND if ended - started < SECOND else started
+            first_stop = bisect_left(self.stops, earliest, lo=first_stop, key=_time_of)
+            stops = self.stops[first_stop : bisect_right(self.stops, ended + SECOND, key=_time_of)]
+            first_stop += len(stops)
+            waited = length_of(each for each in pause if each.is_wait)
+            run = Run(started, ended, max(each.size for each in periods), waited, tuple(stops))
+            if runs and _outlasts(runs[-1], pause):
+                run = runs.pop().continued_by(run)
+            runs.append(run)
+        return runs
+
+    def waits_after_stops(self) -> Iterator[tuple[int, int]]:
+        """Yield the beginning and the end of each wait from a stop on. All are after the first start."""
+        first_stop = 0
+        for is_wait, group in groupby(self.periods, lambda each: each.is_wait):
+            periods = list(group)
+            since = periods[0].since
+            until = periods[-1].until
+            if not is_wait or since == until:
+                continue
+            first_stop = bisect_left(self.stops, since - _REACTION_US, lo=first_stop, key=_time_of)
+            stops = self.stops[first_stop : bisect_left(self.stops, until, key=_time_of)]
+            first_stop += len(stops)
+            if stops and self.started is not None and since >= self.started:
+                yield max(stops[0].at, since), until
+
+    def stops_with_run_times(self, seen_since: int, *, is_complete: bool) -> Iterator[Stop]:
+        """Yield the stops, each with the time since the job's last start or stop.
+
+        Unless the source `is_complete`, the runs may lack Pods. Then they can only shorten the estimate of
+        a stop outside of them, or before `seen_since`, when the log first saw the job.
+        """
+        run_times = {}
+        for run in self.runs():
+            since = run.started
+            for stop in run.stops:
+                run_times[stop] = max(stop.at - since, 0)
+                since = stop.at
+        for stop in self.stops:
+            if stop.ran_for is None:
+                yield stop
+            elif is_complete or (stop in run_times and stop.at > seen_since):
+                yield replace(stop, ran_for=run_times.get(stop))
+            else:
+                yield replace(stop, ran_for=min(stop.ran_for, run_times.get(stop, LATEST)))
+
+
+def _outlasts(run: Run, pause: Sequence[SteadyPeriod]) -> bool:
+    """Whether a job kept some nodes in a pause, and was not stopped, as when a node was silent for a time."""
+    was_stopped = bool(run.stops) and run.stops[-1].at >= run.ended - _REACTION_US
+    return not was_stopped and all(each.is_partial or each.activity is Activity.STARTS for each in pause)
+
+
+def length_of(periods: Iterable[SteadyPeriod], now: int = LATEST) -> int:
+    return sum(max(min(each.until, now) - each.since, 0) for each in periods)
+
+
+def _time_of(stop: Stop) -> int:
+    return stop.at
+
+
+def are_first_pods(pods: Sequence[PodLife], created: int, wanted: int) -> bool:
+    """Whether Pods that were seen late prove that their job, which is as old as `created`, had no others.
+
+    The object of a Pod that has failed or is being deleted does not always show whether that Pod has run.
+    """
+    if any(pod.node and pod.ended is not None and pod.started is None for pod in pods):
+        return False
+    return 0 < wanted <= len(pods) and all(pod.created <= created + _FIRST_PODS_US for pod in pods)
+
+
+def job_life(
+    pods: Sequence[PodLife],
+    demands: Sequence[DatedDemand],
+    stops: Sequence[Stop] = (),
+    *,
+    created: int,
+    over: int | None = None,
+    ran: int | None = None,
+    started_by: int | None = None,
+) -> JobLife:
+    """Return the life of a job. The first of its `demands` holds from its creation on.
+
+    `over` is when its own object succeeded, failed or was deleted. `ran` is the start that its status
+    reports, which counts if too few of its Pods are known. `started_by` is a start that counts in any case.
+    """
+    if pods and pods[0].is_daemon:
+        demands = ONE_POD_IS_ENOUGH
+    changes = _count_changes(pods, demands, stops, created)
+    if started_by is not None:
+        changes.setdefault(2 * max(started_by, created), [0] * len(_COUNTERS))
+    sweep = _Sweep(demands or (DatedDemand(),), stops, started_by)
+    for moment in sorted(changes):
+        sweep.add_period(moment // 2, changes[moment])
+    if sweep.started is None and ran is not None:
+        first = min((pod.started for pod in pods if pod.started is not None), default=ran)
+        return job_life(pods, demands, stops, created=created, over=over, started_by=first)
+    return JobLife(sweep.finish(over), sweep.bound, sweep.started, stops)
+
+
+def _count_changes(
+    pods: Sequence[PodLife], demands: Sequence[DatedDemand], stops: Sequence[Stop], created: int
+) -> dict[int, list[int]]:
+    """Return how the counters change at each moment.
+
+    A moment is twice a time. What ends at the time of its beginning ends a moment later, so that it counts.
+    """
+    changes = {2 * created: [0] * len(_COUNTERS)}
+    latest_ends = {uid: stop.at for stop in stops for uid in stop.ended_uids}
+    spans = [(_DEMAND, each.since, LATEST) for each in demands[1:]]
+    if any(pod.ended is not None for pod in pods):
+        for member in members_of(pods):
+            for pod, replacement in pairwise(member):  # the log may have seen its end late
+                latest_ends[pod.uid] = min(replacement.created, latest_ends.get(pod.uid, LATEST))
+            spans += _spans_between_pods(member, latest_ends)
+    for pod in pods:
+        spans += _spans_of_pod(pod, _end_of(pod, latest_ends))
+    for counter, since, until in spans:
+        first = 2 * (since if since > created else created)
+        if first not in changes:
+            changes[first] = [0] * len(_COUNTERS)
+        changes[first][counter] += 1
+        if until != LATEST:
+            changes.setdefault(max(2 * until, first + 1), [0] * len(_COUNTERS))[counter] -= 1
+    return changes
+
+
+def _end_of(pod: PodLife, latest_ends: Mapping[str, int]) -> int:
+    if pod.ended is None:
+        return LATEST
+    ended = min(pod.ended, latest_ends.get(pod.uid, LATEST))
+    return max(ended, pod.started or pod.bound or pod.created)
+
+
+def _spans_of_pod(pod: PodLife, end: int) -> Iterator[tuple[int, int, int]]:
+    yield _ACTIVE, pod.created, end
+    if pod.bound is not None:
+        yield _BOUND, pod.bound, end
+    if pod.started is None:
+        return
+    edges = (pod.started, *pod.outages, end)
+    for since, until in zip(edges[::2], edges[1::2], strict=False):
+        if since <= end:
+            yield _RUNNING, since, min(until, end)
+
+
+def _spans_between_pods(
+    member: Sequence[PodLife], latest_ends: Mapping[str, int]
+) -> Iterator[tuple[int, int, int]]:
+    for pod, replacement in pairwise(member):
+        if (end := _end_of(pod, latest_ends)) < replacement.created:
+            yield _SUCCEEDED if pod.has_succeeded else _VACANT, end, replacement.created
+    if member[-1].has_succeeded:
+        yield _SUCCEEDED, _end_of(member[-1], latest_ends), LATEST
+
+
+class _Sweep:
+    """Decides what a job does at each moment, in the order of time."""
+
+    def __init__(self, demands: Sequence[DatedDemand], stops: Sequence[Stop], started_by: int | None) -> None:
+        self.bound: int | None = None
+        self.started: int | None = None
+        self._demands = demands
+        self._stops = stops
+        self._started_by = LATEST if started_by is None else started_by
+        self._counts = [0] * len(_COUNTERS)
+        self._first_size = 0
+        self._most_done = 0
+        """The most Pods that have run or succeeded at once."""
+        self._periods: list[SteadyPeriod] = []
+
+    def add_period(self, at: int, changes: Sequence[int]) -> None:
+        self._counts = [count + change for count, change in zip(self._counts, changes, strict=True)]
+        active, bound, running, succeeded, _, number = self._counts
+        demand = self._demands[number]
+        self._most_done = max(self._most_done, running + succeeded)
+        if self.started is None:
+            self._note_first_steps(at, self._needed_pods(demand))
+        needed = self._needed_pods(demand)
+        has_nodes = bound + succeeded >= needed and not self._lacks_node_for_next_completion(demand)
+        if running and has_nodes and running + succeeded >= needed:
+            activity = Activity.RUNS
+        elif running and demand.is_service and self._is_rollout(at):
+            self._most_done = running + succeeded
+            activity = Activity.RUNS
+        else:
+            activity = self._activity_between_runs(demand, has_nodes=has_nodes)
+        if demand.is_paused or demand.is_scaled_to_zero:
+            self._backdate_pause(activity, at)
+        if self._periods:
+            self._periods[-1].until = at
+        is_partial = bound > 0 and (bound < active or not has_nodes)
+        self._periods.append(SteadyPeriod(at, LATEST, activity, demand.wanted or active, is_partial))
+
+    def _note_first_steps(self, at: int, needed: int) -> None:
+        _, bound, running, succeeded, *_ = self._counts
+        if running + succeeded >= needed or at >= self._started_by:
+            self.started = at
+            self._first_size = needed
+        if self.bound is None and (bound + succeeded >= needed or self.started is not None):
+            self.bound = at
+
+    def _lacks_node_for_next_completion(self, demand: DatedDemand) -> bool:
+        active, bound, _, succeeded, *_ = self._counts
+        return succeeded > 0 and demand.needs_all and bound < min(active, demand.needs, self._first_size)
+
+    def _is_rollout(self, at: int) -> bool:
+        """Whether a running service lacks Pods for another reason than a stop."""
+        if not (self._periods and self._periods[-1].activity is Activity.RUNS):
+            return False
+        return not self._was_stopped(at, at)
+
+    def _was_stopped(self, since: int, until: int) -> bool:
+        """Whether a stop came in a period, or just before it."""
+        earlier = bisect_left(self._stops, since - _REACTION_US, key=_time_of)
+        return earlier < bisect_right(self._stops, until + SECOND, key=_time_of)
+
+    def _backdate_pause(self, pause: Activity, at: int) -> None:
+        """Let a user's pause begin when the Pods were deleted, since the log may have seen it late."""
+        before = list(takewhile(lambda each: each.activity is Activity.LACKS_PODS, reversed(self._periods)))
+        if before and not self._was_stopped(before[-1].since, at):
+            for period in before:
+                period.activity = pause
+
+    def _needed_pods(self, demand: DatedDemand) -> int:
+        """Return how many Pods must run or have succeeded."""
+        active, _, _, succeeded, vacant, _ = self._counts
+        needed = demand.needs or active + vacant + succeeded
+        if self.started is not None and not demand.has_minimum:
+            # With more completions than Pods at once, each success calls for a further Pod.
+            needed = min(needed + succeeded if demand.needs else needed, self._most_done)
+        return max(needed, 1)
+
+    def _activity_between_runs(self, demand: DatedDemand, *, has_nodes: bool) -> Activity:
+        active, bound, running, *_ = self._counts
+        has_started = self.started is not None
+        if demand.is_scaled_to_zero:
+            return Activity.IDLE
+        if demand.is_paused and has_started:
+            return Activity.SUSPENDED
+        if has_nodes and running < bound:
+            return Activity.STARTS
+        if running < active or demand.is_held or not has_started:
+            return Activity.LACKS_NODES
+        return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
+
+    def finish(self, over: int | None) -> list[SteadyPeriod]:
+        """Return the periods. A job that ends soon after it has lost Pods has not waited for new Pods."""
+        periods = self._periods
+        if over is None and self._has_ended_with_its_pods():
+            over = periods[-1].since
+        if over is None:
+            return periods
+        over = max(over, self.started or periods[0].since)
+        periods = [each for each in periods if each.since <= over]
+        periods[-1].until = over
+        last = list(takewhile(_is_taken_down, reversed(periods)))
+        if length_of(each for each in last if each.is_wait) <= SLOW_END_US:
+            for period in (each for each in last if each.activity is Activity.LACKS_PODS):
+                period.activity = Activity.IDLE
+        return [*periods, SteadyPeriod(over, LATEST, Activity.IDLE, 0, is_partial=False)]
+
+    def _has_ended_with_its_pods(self) -> bool:
+        """Whether the job has no Pods, and no object that would make or await further Pods."""
+        demand = self._demands[-1]
+        if self._counts[_ACTIVE] or demand.has_controller or demand.is_held:
+            return False
+        return self.bound is not None or not demand.needs
+
+
+def _is_taken_down(period: SteadyPeriod) -> bool:
+    return period.activity in (Activity.LACKS_PODS, Activity.IDLE) or period.since == period.until
