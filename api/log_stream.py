@@ -12,7 +12,7 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.replies import encode_log_item
 from ganger.domain.errors import Expired
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.events.envelope import decode_line
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack

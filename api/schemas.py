@@ -26,8 +26,8 @@ from ganger.audit.rejection_items import RejectionCounts, RejectionPage
 from ganger.audit.story.items import StoryPage
 from ganger.changes.items import Changes
 from ganger.disagreements.listing import DisagreementList
-from ganger.domain.log.envelope import Envelope
-from ganger.domain.log.events import PAYLOADS
+from ganger.domain.events import PAYLOADS
+from ganger.domain.events.envelope import Envelope
 from ganger.history.history import EntryPage
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.history.timeline import Timeline
@@ -385,7 +385,7 @@ def openapi_responses(
     return {code: {"content": content}, **dict.fromkeys(refusals, refused)}
 
 
-# The schemas of the log's events for the OpenAPI document, derived from their definitions in `domain/log`.
+# The schemas of the log's events for the OpenAPI document, derived from their definitions in `domain/events`.
 #
 # msgspec has no schema for a union whose tag is outside of its members. So the union is put together here:
 # one schema for each type of event, with the shared fields of the envelope and the payload of that type.

@@ -12,7 +12,7 @@ from pydantic.fields import FieldInfo
 from ganger.api.access import user_access_of
 from ganger.api.errors import bad_value_error
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.log.events import PAYLOADS
+from ganger.domain.events import PAYLOADS
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.history.times.moments import MOMENT_FORMS, Moment, parse_time_us, resolve_moment

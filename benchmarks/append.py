@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import sample_log
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.events.envelope import canonical_json
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 

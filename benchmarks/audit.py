@@ -17,11 +17,11 @@ from typing import Final
 from benchmarks.harness import Row
 from benchmarks.sample_logs import BORN, sample_log
 from benchmarks.workbench import gang
+from ganger.domain.cycle import decide
+from ganger.domain.events.envelope import Draft
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.log.envelope import Draft
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.history.timeline import DAY, build_timeline
 from ganger.history.times.moments import Moment

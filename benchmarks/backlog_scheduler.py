@@ -36,11 +36,11 @@ from benchmarks.job_record import JobRecord
 from benchmarks.listed_pods import CREATED, DELETING, RUNNING, SUCCEEDED
 from benchmarks.schedule import LEASE
 from benchmarks.workbench import cpu_s
+from ganger.domain.events import GroupAttempted, NodesHeld, SchedulerConfigured
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import GroupAttempted, NodesHeld, SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.report.cache_fold import report_cache_of
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog

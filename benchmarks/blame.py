@@ -16,9 +16,9 @@ from benchmarks.harness import THE_COST, Row
 from benchmarks.rejections import OLD_EVENTS, write_record
 from benchmarks.startup import GANGER, usage_of
 from benchmarks.workbench import gang
+from ganger.domain.events import NodeUpdated, PodAdded, PodGroupAdded
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import NodeUpdated, PodAdded, PodGroupAdded
 from ganger.store.engine import open_store
 from ganger.testing.manifests import key_of
 from ganger.worker.cluster import Cluster

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.busy_dump import Manifest, gpu_node, gpu_pod, with_identity
-from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.cycle import decide
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.interpreting.observing.observer import Observation
 from ganger.questions.settings import DEFAULT_CLUSTER

@@ -17,10 +17,10 @@ from benchmarks.harness import THE_COST, Row
 from benchmarks.job_record import JobRecord
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS
 from benchmarks.startup import GANGER, median_usages, usage_of
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.interpreting.workloads.jobs.pods_of_jobs import owner_reference
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store

@@ -5,8 +5,8 @@ from itertools import count
 
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.workbench import gang, scratch_store
-from ganger.domain.log.upcasters import encode_event_for_append
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.cycle import decide
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node

@@ -8,8 +8,8 @@ from typing import Any
 
 from benchmarks.harness import Row
 from benchmarks.workbench import scratch_store
-from ganger.domain.log.events import DevicesAllocated
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.cycle import decide
+from ganger.domain.events import DevicesAllocated
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest, group, node, topology_constraint

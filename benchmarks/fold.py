@@ -19,7 +19,7 @@ from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 
 from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import filled, folded, sample_log
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.events.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 

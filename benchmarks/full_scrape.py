@@ -7,8 +7,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from benchmarks.busy_store import scheduled
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.why.waiting.by_cause import JobsByCause
 
 

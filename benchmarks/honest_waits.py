@@ -12,9 +12,9 @@ from typing import Final
 
 from benchmarks.harness import Row
 from examples.demo import STORE, simulate_trace
+from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
 from ganger.questions.open_cluster import open_for_writing

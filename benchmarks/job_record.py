@@ -12,9 +12,7 @@ from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import Raw
 
-from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     NodeAdded,
     ObjectGone,
     ObjectObserved,
@@ -25,7 +23,9 @@ from ganger.domain.log.events import (
     PodUpdated,
     VerdictObserved,
 )
-from ganger.domain.log.upcasters import encode_event_for_append
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.upcasters import encode_event_for_append
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.record.writer import RecordWriter
 from ganger.store.append import EventBatch
 from ganger.store.log import EventLog

@@ -17,7 +17,7 @@ from typing import Final
 
 from benchmarks.harness import Row
 from benchmarks.workbench import gang, scratch_store, serving
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.cycle import decide
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node

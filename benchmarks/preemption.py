@@ -6,11 +6,11 @@ from functools import partial
 from typing import Any
 
 from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
+from ganger.domain.cycle import decide
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.victims import DisruptionUnit, units_below_priority
 from ganger.domain.state.state import State

@@ -9,9 +9,7 @@ from uuid import NAMESPACE_OID, uuid5
 from msgspec import Raw
 from msgspec.structs import asdict
 
-from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.log.envelope import Draft, canonical_json
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     ClusterObserved,
     GroupAttempted,
     GroupFinding,
@@ -25,9 +23,11 @@ from ganger.domain.log.events import (
     PodUpdated,
     VerdictObserved,
 )
-from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
-from ganger.domain.state.reducer import fold
+from ganger.domain.events.envelope import Draft, canonical_json
+from ganger.domain.events.scheduler_version import SCHEDULER
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
 from ganger.store.log import EventLog

@@ -19,7 +19,7 @@ from sqlalchemy import make_url
 from benchmarks.databases import postgres
 from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import sample_log
-from ganger.domain.log.envelope import Draft, canonical_json
+from ganger.domain.events.envelope import Draft, canonical_json
 from ganger.store.append import EventBatch, PendingAppends
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.log import EventLog

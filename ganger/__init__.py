@@ -19,11 +19,11 @@ if TYPE_CHECKING:
     from ganger.audit.rejection_items import RejectionPage as RejectionPage
     from ganger.audit.story.items import StoryPage as StoryPage
     from ganger.changes.items import Changes as Changes
+    from ganger.domain.cycle import decide as decide
     from ganger.domain.errors import GangerError as GangerError
-    from ganger.domain.log.events import Event as Event
-    from ganger.domain.scheduling.cycle import decide as decide
-    from ganger.domain.state.reducer import apply as apply
-    from ganger.domain.state.reducer import fold as fold
+    from ganger.domain.events import Event as Event
+    from ganger.domain.reducer import apply as apply
+    from ganger.domain.reducer import fold as fold
     from ganger.domain.state.snapshots.codec import decode_state as decode_state
     from ganger.domain.state.snapshots.codec import encode_state as encode_state
     from ganger.domain.state.state import State as State
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
 _MODULES = {
     "Changes": "ganger.changes.items",
-    "Event": "ganger.domain.log.events",
+    "Event": "ganger.domain.events",
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
     "GroupQuorum": "ganger.interpreting.describing.effects",
@@ -60,12 +60,12 @@ _MODULES = {
     "Step": "ganger.replay.steps",
     "StoryPage": "ganger.audit.story.items",
     "WhatIf": "ganger.whatif.answer",
-    "apply": "ganger.domain.state.reducer",
+    "apply": "ganger.domain.reducer",
     "create_app": "ganger.asgi",
-    "decide": "ganger.domain.scheduling.cycle",
+    "decide": "ganger.domain.cycle",
     "decode_state": "ganger.domain.state.snapshots.codec",
     "encode_state": "ganger.domain.state.snapshots.codec",
-    "fold": "ganger.domain.state.reducer",
+    "fold": "ganger.domain.reducer",
     "open": "ganger.library.opening",
     "queue_of": "ganger.library.state_views",
     "quorum_of": "ganger.library.state_views",
@@ -85,7 +85,7 @@ if not TYPE_CHECKING:  # else a type checker would accept any name
         if name in _PUBLIC_SUBMODULES:
             return import_module(f"ganger.{name}")
         if name == "__version__":
-            return import_module("ganger.domain.log.scheduler_version").VERSION
+            return import_module("ganger.domain.events.scheduler_version").VERSION
         raise AttributeError(f"module 'ganger' has no attribute {name!r}")
 
     def __dir__() -> list[str]:

@@ -7,8 +7,8 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from ganger.domain.errors import PositionConflict
-from ganger.domain.log.envelope import Draft, Envelope, encode_line, is_utf8_encodable
-from ganger.domain.log.hash_chain import chained_hash
+from ganger.domain.events.envelope import Draft, Envelope, encode_line, is_utf8_encodable
+from ganger.domain.events.hash_chain import chained_hash
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
 from ganger.store.releases import EVENT_RELEASES, KIND_RELEASES, Requirement, event_feature, kind_feature

@@ -10,7 +10,7 @@ import msgspec
 from sqlalchemy import Connection, insert, select
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import LogHead
 from ganger.store.releases import BEGINNING_RELEASES, Requirement, beginning_feature

@@ -14,8 +14,8 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.chain import LogHead, StoredEvent
 
 WRONG_START_HASH = "the state at which the log begins does not match its hash"

@@ -5,8 +5,8 @@ from typing import NamedTuple
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import Envelope, decode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.errors import DamagedEvent
 
 WRONG_HASH = "the hash does not match the line and the hash before it"

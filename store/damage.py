@@ -13,8 +13,8 @@ from types import MappingProxyType
 from typing import Final
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state
 from ganger.domain.state.state import State
 from ganger.store.damage_marks import (

@@ -13,8 +13,8 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from ganger.domain.errors import Expired, GangerError, PositionConflict
-from ganger.domain.log.envelope import Draft
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import Draft
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.append import Appended, EventBatch, Guard, PendingAppends
 from ganger.store.beginnings import WRONG_START_HASH, LogStart, LogStartWithEvents
 from ganger.store.chain import CheckedEvent, LogHead, StoredEvent

@@ -14,8 +14,8 @@ import msgspec
 from sqlalchemy import Connection, ScalarSelect, exists, select
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_carried_event_checksums
 from ganger.store.beginnings import event_checksum
 from ganger.store.chain import WRONG_HASH, CheckedEvent, StoredEvent, require_columns_of_line

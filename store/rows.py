@@ -6,7 +6,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.log.hash_chain import GENESIS
+from ganger.domain.events.hash_chain import GENESIS
 from ganger.store.releases import Requirement
 
 

@@ -20,7 +20,7 @@ from sqlalchemy import (
 )
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Envelope, decode_line
+from ganger.domain.events.envelope import Envelope, decode_line
 from ganger.store.beginning_rows import read_carried_event_checksums
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.chain import StoredEvent

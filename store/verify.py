@@ -7,8 +7,8 @@ from typing import Final
 from sqlalchemy import func, select
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import Envelope, decode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_fork_origin, read_log_start
 from ganger.store.beginnings import WRONG_START_HASH
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, require_columns_of_line

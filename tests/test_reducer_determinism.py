@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from ganger import State, decode_state, encode_state, fold, queue_of, quorum_of
-from ganger.domain.log.events import PodBound
+from ganger.domain.events import PodBound
 from ganger.testing import MemoryCluster, composite, group, node, pod
 
 # There are few names and few GPUs, so that rules meet the same objects, and gangs compete.

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from ganger.domain.log import events as ev
-from ganger.domain.state.reducer import REDUCERS
+from ganger.domain import events as ev
+from ganger.domain.reducer import REDUCERS
 from test_reducer_determinism import ReducerMachine
 
 SETTINGS = settings(

@@ -21,7 +21,7 @@ from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.list_cache import Candidates, ListCache, Values
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.objects import NodeRecord, Pod
+from ganger.domain.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission import label_selectors

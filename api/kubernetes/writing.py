@@ -21,9 +21,9 @@ from ganger.api.kubernetes.unknown_fields import FieldValidation
 from ganger.api.replies import json_reply
 from ganger.api.url_parameters import MAX_INT64
 from ganger.domain.errors import BadRequest, NotFound
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.alpha_groups import to_stored_version, with_alpha_version_of
 from ganger.domain.kube.kinds import POD, Kind, conflict_error, not_found_error
-from ganger.domain.log.envelope import canonical_json
 from ganger.interpreting.admission import admit
 from ganger.interpreting.admission.configuration.read import ParsedConfiguration, read_configuration
 from ganger.interpreting.admission.configuration.write import CONFIGURATION

@@ -26,8 +26,8 @@ from ganger.api.monitoring.namespace_labels import IsNamed, namespace_label
 from ganger.api.monitoring.next_run_metrics import NextRunMetrics
 from ganger.api.thread_throttle import ThreadThrottle
 from ganger.domain.errors import GangerError
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.interpreting.gpus.cards import Gpus, to_card_count
 from ganger.report.projection import split_shared_claim_gpus
 from ganger.report.rows import GpuPeriod, JobRow

@@ -18,11 +18,11 @@ from prometheus_client.registry import Collector
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.events import Event, GroupAttempted, PodEvicted
-from ganger.domain.log.scheduler_version import VERSION
+from ganger.domain.events import Event, GroupAttempted, PodEvicted
+from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.queue.queue import Lane
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.errors import StoreError

@@ -7,7 +7,7 @@ from typing import Final
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from ganger.domain.log.events import AGREES, DIFFERS, NOT_JUDGED
+from ganger.domain.events import AGREES, DIFFERS, NOT_JUDGED
 from ganger.record.progress import RecorderProgress, RecorderStats
 
 _PREFIX: Final = "ganger_recorder_"

@@ -8,7 +8,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from ganger.api.monitoring.metrics import Metrics
-from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, GroupAttempted
+from ganger.domain.events import BindingCompleted, BindingFailed, Event, GroupAttempted
 from ganger.domain.state.state import State
 from ganger.record.obstacles import ObstacleReason
 from ganger.schedule.scheduler_metrics import SchedulerMetrics

@@ -30,11 +30,11 @@ from ganger.audit.rejections import (
     is_wanted_namespace,
     rejection_notes,
 )
+from ganger.domain.events import Advised, GroupAttempted
+from ganger.domain.events.observed_events import AGREES
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.events import Advised, GroupAttempted
-from ganger.domain.log.observed_events import AGREES
 from ganger.history.history import decode_attempt_or_advice, require_attempt_payload
 from ganger.history.selection import parse_period, select_decisions
 from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS, count_placed_pods, summarize_event

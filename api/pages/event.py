@@ -12,9 +12,9 @@ from ganger.api.pages.frame import KINDS_WITH_PAGES, page_router, render_statele
 from ganger.api.tenants.answers import visible_event
 from ganger.api.url_parameters import Position
 from ganger.domain.errors import Expired
+from ganger.domain.events.envelope import decode_line
 from ganger.domain.kube.kinds import NODE, find_kind
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.envelope import decode_line
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.one_event import DescribedEvent, describe_event
 from ganger.history.recent_versions import is_dump

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP

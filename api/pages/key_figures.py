@@ -10,7 +10,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, format_gpus, gpu_noun
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.job_progress import PodSetProgress

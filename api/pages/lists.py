@@ -9,8 +9,8 @@ from ganger.api.errors import bad_value_error
 from ganger.api.pages.gang_states import GangState, GangStates
 from ganger.api.pages.paging import Pager, paginate
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Lane
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
 from ganger.why.explaining.question import members_awaiting_binding

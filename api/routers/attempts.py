@@ -20,8 +20,8 @@ from ganger.api.subjects import parse_subject
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import Position, check_not_future
 from ganger.domain.errors import NotFound
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
+from ganger.domain.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
+from ganger.domain.events.envelope import decode_line
 from ganger.history.selection import select_decisions
 from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS
 from ganger.store.chain import StoredEvent

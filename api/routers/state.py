@@ -9,9 +9,9 @@ from ganger.api.kubernetes.listing import Selection, list_objects
 from ganger.api.replies import json_reply
 from ganger.api.schemas import State, openapi_responses
 from ganger.api.url_parameters import At, parse_moment
+from ganger.domain.events.hash_chain import GENESIS
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.hash_chain import GENESIS
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.queue.listing import queue_listing_of

@@ -20,8 +20,8 @@ from ganger.api.tenants.cluster_wide import (
     without_chosen_namespaces,
 )
 from ganger.api.tenants.common_words import WORD, may_be_name
+from ganger.domain.events import ObjectObserved, VerdictObserved
 from ganger.domain.kube.kinds import NAMESPACE
-from ganger.domain.log.events import ObjectObserved, VerdictObserved
 
 CLUSTER_WIDE: Final = ""
 """The owner of the words that concern every user."""

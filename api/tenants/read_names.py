@@ -20,9 +20,9 @@ import msgspec
 from ganger.api.tenants.cluster_wide import KINDS_IN_QUEUES, is_volume
 from ganger.api.tenants.names import CLUSTER_WIDE, NameIndex, namespace_of
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import Event, ObjectObserved, Payload, subjects_of_event
 from ganger.domain.kube.kinds import KINDS, NAMESPACE, NODE
-from ganger.domain.log.events import Event, ObjectObserved, Payload, subjects_of_event
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.store.chain import CheckedEvent, StoredEvent
 from ganger.store.errors import DamagedEvent

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from ganger.domain.log.events import ClaimPayload, DevicesDeallocated
+from ganger.domain.events import ClaimPayload, DevicesDeallocated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points, Rows
 from ganger.domain.nodes.plugins.claims.claim_cycle import (
     Claimant,

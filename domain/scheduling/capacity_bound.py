@@ -14,13 +14,13 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose, apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_blocking
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, reserve_requests
 from ganger.domain.scheduling.reprieve import remove_victims_from_usage
 from ganger.domain.scheduling.victims import units_below_priority
-from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 _MAX_PODS_PER_NODE: Final = 2**31

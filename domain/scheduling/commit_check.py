@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, assert_never
 
 from msgspec import UNSET
 
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import COMPOSITE
+from ganger.domain import events as ev
+from ganger.domain.objects import COMPOSITE
 from ganger.domain.state.pending_daemons import required_node_of
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from ganger.domain.log.events import GroupAttempted, Payload, PodAssumed, PodBound
+from ganger.domain.events import GroupAttempted, Payload, PodAssumed, PodBound
 
 
 class Decision(msgspec.Struct, frozen=True):

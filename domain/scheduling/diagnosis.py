@@ -5,10 +5,10 @@ from itertools import compress
 import msgspec
 import numpy as np
 
+from ganger.domain.events import DevicesDeallocated, NodeReason, ResourceFinding
 from ganger.domain.kube.messages import no_nodes_available_text
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import Amount, to_int64_or_text
-from ganger.domain.log.events import DevicesDeallocated, NodeReason, ResourceFinding
 from ganger.domain.nodes.filter import Evaluation, run_filters
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage

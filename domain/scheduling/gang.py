@@ -13,10 +13,10 @@ from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
+from ganger.domain.objects import Pod
+from ganger.domain.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits
-from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
-from ganger.domain.state.objects import Pod
 
 Member: TypeAlias = tuple[Pod, PodShape]
 

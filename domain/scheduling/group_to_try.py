@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.placements import RunningMember
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

@@ -28,18 +28,19 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
+from ganger.domain.events import PlacementFinding
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.events import PlacementFinding
 from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
+from ganger.domain.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.fewest_racks import try_in_fewest_racks
 from ganger.domain.scheduling.gang import UnfitMembers, try_pod_group
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.homogeneity import Fault, TreeRule
 from ganger.domain.scheduling.placement_score import best_domain
 from ganger.domain.scheduling.placements import UndeterminedDomain, candidate_domains, most_nominated_domain
-from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.survey_domains import (
     can_predict_by_counting,
     can_try_all_domains_at_once,
@@ -48,7 +49,6 @@ from ganger.domain.scheduling.survey_domains import (
     shortfall_findings,
     try_all_domains_at_once,
 )
-from ganger.domain.state.objects import Pod
 
 
 class GroupStatus(enum.Enum):

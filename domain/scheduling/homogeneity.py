@@ -9,12 +9,12 @@ import enum
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from ganger.domain.events import FILTER_FAILED
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.alpha_groups import V1ALPHA1
-from ganger.domain.log.events import FILTER_FAILED
+from ganger.domain.objects import Group, Pod, SchedulingSpec
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import Group, Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
 MAX_TREE_LEVELS = 5

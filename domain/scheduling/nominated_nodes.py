@@ -8,16 +8,16 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
 
+from ganger.domain.events import PodNominated
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.events import PodNominated
 from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.registry import enabled_claim_plugins
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.pod_rules import current_shape, inter_pod_rules_apply
 from ganger.domain.scheduling.victims import priority_as_victim
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from ganger.domain.kube import messages as texts
 from ganger.domain.nodes.node_columns import NodeColumns
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.homogeneity import Fault, TreeRule
-from ganger.domain.state.objects import Pod
 
 
 class RunningMember(NamedTuple):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.plugins.registry import any_plugin_reads_pod_labels
-from ganger.domain.state.objects import Pod, SchedulingSpec
+from ganger.domain.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
 

@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from functools import cache
 
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try, pods_to_try
@@ -26,8 +28,6 @@ from ganger.domain.scheduling.preemption import (
 )
 from ganger.domain.scheduling.victims import units_below_priority
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

@@ -9,9 +9,11 @@ from typing import Any, ClassVar, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 
+from ganger.domain.events.decision_events import PreemptionAnswer
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
@@ -19,8 +21,6 @@ from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.scheduling.homogeneity import Fault
 from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 Attempt: TypeAlias = Callable[[Entity], Decision]

@@ -24,12 +24,14 @@ from typing import TypeAlias
 
 import numpy as np
 
+from ganger.domain.events.decision_events import PreemptionAnswer
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.nodes.filter import Evaluation, fits_on_node, run_filters
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.diagnosis import Diagnosis
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
@@ -59,8 +61,6 @@ from ganger.domain.scheduling.victims import (
     priority_as_victim,
 )
 from ganger.domain.state.claims.unsupported import unsupported_allocation_message, unsupported_claim_message
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

@@ -33,9 +33,9 @@ from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.filter import passes_pod_rules_at
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts_of
+from ganger.domain.objects import Pod, SchedulingSpec
 from ganger.domain.scheduling.pod_rules import current_shape
 from ganger.domain.scheduling.victims import DisruptionUnit
-from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
 ShapesOnRows: TypeAlias = Sequence[tuple[PodShape, int]]

@@ -27,20 +27,20 @@ import numpy as np
 from msgspec.structs import replace
 from numpy.typing import NDArray
 
+from ganger.domain.events import PlacementFinding
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.messages import no_nodes_available_text
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS, insufficient_text, to_int64_or_text
-from ganger.domain.log.events import PlacementFinding
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import feasible_nodes, run_filters
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import NO_DOMAIN, AmountArray, Domains, Mask
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
 from ganger.domain.nodes.score import score_by_usage
+from ganger.domain.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.gang import UnfitMembers
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 
 _UNLIMITED: Final = 2**31
 """More Pods than any group has: the limit for what a node is asked about."""

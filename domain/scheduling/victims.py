@@ -10,10 +10,10 @@ from operator import attrgetter
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.kube.times import LATEST
+from ganger.domain.objects import POD_GROUP, TERMINAL_PHASES, Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.budgets import DisruptionBudget, allowed_disruptions
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
-from ganger.domain.state.objects import POD_GROUP, TERMINAL_PHASES, Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 Allowances: TypeAlias = Sequence[tuple[DisruptionBudget, int]]

@@ -6,9 +6,9 @@ from functools import lru_cache
 import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.state.queue import Entity, RefusedRequest
-from ganger.domain.state.refused_entities import MinimumDemand
+from ganger.domain.objects import POD_GROUP
+from ganger.domain.queue.queue import Entity, RefusedRequest
+from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 

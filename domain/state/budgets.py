@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ganger.domain.kube.node_selectors import LabelSelector, parse_selector, selects_labels
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 
 
 class ObservedBudgetStatus(msgspec.Struct, frozen=True, gc=False, array_like=True):

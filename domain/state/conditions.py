@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.events import FILTER_FAILED, Advised, GroupAttempted
 from ganger.domain.kube.messages import FITTED_PREFIX
-from ganger.domain.log.events import FILTER_FAILED, Advised, GroupAttempted
+from ganger.domain.objects import POD_GROUP, Pod, StatusCondition
+from ganger.domain.queue.queue import OWN_PLUGIN, Entity
 from ganger.domain.state.group_forest import MAX_TREE_LEVELS, ParentChain, ParentChainFlaw
-from ganger.domain.state.objects import POD_GROUP, Pod, StatusCondition
-from ganger.domain.state.queue import OWN_PLUGIN, Entity
 from ganger.domain.state.state import State
 
 UNSCHEDULABLE: Final = "Unschedulable"

@@ -22,9 +22,9 @@ from ganger.domain.kube.host_ports import ports_conflict
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
+from ganger.domain.objects import PREEMPT_LOWER, Pod
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.conditions import UNSCHEDULABLE
-from ganger.domain.state.objects import PREEMPT_LOWER, Pod
 from ganger.domain.state.requeueing import retry_nominated_to
 from ganger.domain.state.state import State
 

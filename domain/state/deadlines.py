@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.time_limits import TimeLimit, job_time_limit
 

@@ -9,11 +9,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.kube.messages import pod_skipped_text
+from ganger.domain.objects import POD_GROUP, EntityPendingPods, Group, Pod
+from ganger.domain.queue.queue import OWN_PLUGIN, Lane, QueueGate
 from ganger.domain.state.conditions import describe_broken_parent_chain
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers, is_below_task_minimum
 from ganger.domain.state.group_forest import ParentChain
-from ganger.domain.state.objects import POD_GROUP, EntityPendingPods, Group, Pod
-from ganger.domain.state.queue import OWN_PLUGIN, Lane, QueueGate
 from ganger.domain.state.state import State
 
 GANG_NAME: Final = "pod-group.scheduling.sigs.k8s.io/name"

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group, Members
 
 MAX_TREE_LEVELS = 32
 """The limit of the search for a root, PodGroups included. The cycle reports the lower allowed depth."""

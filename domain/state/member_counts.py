@@ -4,8 +4,8 @@ from collections import Counter
 from collections.abc import Mapping
 from functools import cached_property
 
+from ganger.domain.objects import POD_GROUP, Members, Pod
 from ganger.domain.state.gpu.policy_state import GpuPolicyState
-from ganger.domain.state.objects import POD_GROUP, Members, Pod
 
 _NO_MEMBERS = Members()
 

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 
 

@@ -6,7 +6,7 @@ scheduler that has a wait belongs to a DaemonSet. Older logs and those of a reco
 
 from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, SelectorTerm
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 
 
 class PendingDaemons:

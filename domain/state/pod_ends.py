@@ -8,8 +8,8 @@ Without such an owner, the Pod's restartPolicy decides.
 from collections.abc import Callable
 from typing import Final, TypeAlias
 
+from ganger.domain.objects import Pod
 from ganger.domain.state.deadlines import max_run_seconds
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.read_objects import ReadObjects
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, end_and_operator_of, find_job, operator_job_of

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from ganger.domain.events import BindingCompleted, BindingFailed, DevicesDeallocated
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import BindingCompleted, BindingFailed, DevicesDeallocated
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.registry import enabled_claim_plugins
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 

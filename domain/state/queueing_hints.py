@@ -37,8 +37,8 @@ from ganger.domain.kube.pod_affinity import Peer, counts_for_spread, term_select
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit
-from ganger.domain.state.objects import Pod, SchedulingSpec
-from ganger.domain.state.queue import ChangeKind, Entity, RefusedRequest, WakeCondition
+from ganger.domain.objects import Pod, SchedulingSpec
+from ganger.domain.queue.queue import ChangeKind, Entity, RefusedRequest, WakeCondition
 from ganger.domain.state.state import State
 
 _CLAIM_KINDS = (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)

@@ -8,7 +8,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.domain.events import ObjectGone, ObjectObserved
 
 MAX_OBJECT_BYTES: Final = 256 << 10
 

@@ -2,23 +2,23 @@
 
 from collections.abc import Sequence
 
+from ganger.domain import events as ev
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log import events as ev
-from ganger.domain.log.decision_events import findings_digest
-from ganger.domain.state import queueing_hints as hints
-from ganger.domain.state.asks import refused_request_of
-from ganger.domain.state.backoff import backoff_end_time, backoff_us
-from ganger.domain.state.conditions import set_conditions_after_attempt
-from ganger.domain.state.gating import gate_of_group, gate_of_pod
-from ganger.domain.state.gpu.waits import backdate_wait_start, set_gate_and_order
-from ganger.domain.state.objects import (
+from ganger.domain.events.decision_events import findings_digest
+from ganger.domain.objects import (
     TERMINAL_PHASES,
     EntityPendingPods,
     Pod,
     PodStage,
     SchedulingSpec,
 )
-from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome, RefusedRequest
+from ganger.domain.queue.backoff import backoff_end_time, backoff_us
+from ganger.domain.queue.queue import ChangeKind, Entity, LastOutcome, RefusedRequest
+from ganger.domain.state import queueing_hints as hints
+from ganger.domain.state.asks import refused_request_of
+from ganger.domain.state.conditions import set_conditions_after_attempt
+from ganger.domain.state.gating import gate_of_group, gate_of_pod
+from ganger.domain.state.gpu.waits import backdate_wait_start, set_gate_and_order
 from ganger.domain.state.state import State
 
 

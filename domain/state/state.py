@@ -18,6 +18,7 @@ import msgspec
 import numpy as np
 
 from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.pod_affinity import Peer
@@ -25,18 +26,11 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ContainerRequest
 from ganger.domain.nodes.plugins.gpu_packing import with_gpu_packing
-from ganger.domain.state.budgets import DisruptionBudget
-from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.claims.gpu_claims import GpuClaims, gpu_device_classes
-from ganger.domain.state.gpu.policy_state import GpuPolicyState, PodsByNode
-from ganger.domain.state.group_forest import Forest, ParentChain, Tree
-from ganger.domain.state.member_counts import MemberCounts
-from ganger.domain.state.objects import (
+from ganger.domain.objects import (
     COMPOSITE,
     POD_GROUP,
     TERMINAL_PHASES,
@@ -56,8 +50,14 @@ from ganger.domain.state.objects import (
     with_key,
     without_key,
 )
+from ganger.domain.queue.queue import Entity, Lane, Queue
+from ganger.domain.state.budgets import DisruptionBudget
+from ganger.domain.state.claims.claim_index import ClaimIndex
+from ganger.domain.state.claims.gpu_claims import GpuClaims, gpu_device_classes
+from ganger.domain.state.gpu.policy_state import GpuPolicyState, PodsByNode
+from ganger.domain.state.group_forest import Forest, ParentChain, Tree
+from ganger.domain.state.member_counts import MemberCounts
 from ganger.domain.state.pending_daemons import PendingDaemons
-from ganger.domain.state.queue import Entity, Lane, Queue
 from ganger.domain.state.read_objects import ReadObject, ReadObjects
 from ganger.domain.state.snapshots.columns import PodColumns, count_combinations, group_rows_by
 from ganger.domain.state.stored_manifests import SpecCache

@@ -25,8 +25,7 @@ from ganger.domain.kube.resources import is_sidecar, parse_amounts
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.uids import pack_uid
 from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimStatuses, ContainerRequest
-from ganger.domain.state.budgets import DisruptionBudget, parse_budget
-from ganger.domain.state.objects import (
+from ganger.domain.objects import (
     POD_GROUP,
     PREEMPT_LOWER,
     AlphaOrigin,
@@ -37,6 +36,7 @@ from ganger.domain.state.objects import (
     SchedulingSpec,
     TopologyDomainRequest,
 )
+from ganger.domain.state.budgets import DisruptionBudget, parse_budget
 from ganger.domain.volumes.facts import parse_pod_volumes
 
 RUN_SECONDS = "ganger.dev/run-seconds"

@@ -8,7 +8,7 @@ import msgspec
 
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
-from ganger.domain.state.objects import Pod, PodStage, SchedulingSpec
+from ganger.domain.objects import Pod, PodStage, SchedulingSpec
 from ganger.domain.state.state import State
 
 MAX_NOT_OFFERED: Final = 16

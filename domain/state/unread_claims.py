@@ -18,7 +18,7 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
 

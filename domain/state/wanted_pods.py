@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from ganger.domain.kube.job_indexes import JOB_NAME
-from ganger.domain.state.objects import Pod, Vacancy
+from ganger.domain.objects import Pod, Vacancy
 from ganger.domain.state.read_objects import ReadObject, ReadObjects
 from ganger.domain.state.stored_manifests import operator_job_in
 

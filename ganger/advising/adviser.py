@@ -11,9 +11,9 @@ from typing import Final
 
 from ganger.advising.logged_advice import last_advice
 from ganger.advising.shadow_scheduler import ShadowScheduler
+from ganger.domain.events import Advised, Event
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Advised, Event
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.advice import advice_on_entity

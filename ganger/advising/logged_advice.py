@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from heapq import merge
 from itertools import islice
 
-from ganger.domain.log.events import ALL_ADVICE, Advised
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import ALL_ADVICE, Advised
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster

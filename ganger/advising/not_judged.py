@@ -10,7 +10,7 @@ from ganger.advising.scheduler_verdicts import HasManifests, gang_system_adapter
 from ganger.advising.unread_kinds import unread_kinds_needed_by
 from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping
 from heapq import merge
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from ganger.domain.events import VerdictObserved
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.messages import is_pointer_to_group
-from ganger.domain.log.events import VerdictObserved
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, EVENT

@@ -16,13 +16,13 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_PODS, unmodelled_factors, unmodelled_scheduler_factors
 from ganger.advising.unmodelled_reasons import classify_reason, unmodelled_reasons_for_pods
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.nodes.plugins import inter_pod_affinity, pod_topology_spread
-from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.reducer import fold
+from ganger.domain.objects import DISRUPTION_TARGET, Pod
+from ganger.domain.queue.queue import Entity
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.advice import (
     advice_if_binding_is_unfit,

@@ -23,7 +23,7 @@ from ganger.domain.nodes.plugins.claims import (
     volume_zone,
 )
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.interpreting.describing.figures import CauseKind

@@ -7,7 +7,7 @@ from typing import Final
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import NODE, RESOURCE_CLAIM, RESOURCE_SLICE, Kind
 from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import Pod, PodStage
+from ganger.domain.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds, unread_device_kinds, unread_volume_kinds
 from ganger.interpreting.workloads.jobs.owners import normalize_kind

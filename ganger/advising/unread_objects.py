@@ -9,9 +9,9 @@ of that namespace. If the scheduler also says `not found`, any claim of that nam
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
+from ganger.domain.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
 from ganger.interpreting.workloads.read_kinds.autoscaler_status import autoscaler_status

@@ -20,12 +20,12 @@ from typing import NamedTuple
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.objects import Group, Pod, SchedulingSpec
+from ganger.domain.objects import Group, Pod, SchedulingSpec
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order

@@ -13,8 +13,8 @@ from msgspec.json import decode
 from ganger.changes.items import JobHarm
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
+from ganger.domain.events import Event, ObjectObserved, PodUpdated
 from ganger.domain.kube.times import LATEST, SECOND, parse_rfc3339
-from ganger.domain.log.events import Event, ObjectObserved, PodUpdated
 from ganger.history.followed_pods import read_events_of
 from ganger.history.lives import log_subject_of_job
 from ganger.history.times.moments import Moment

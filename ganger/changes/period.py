@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import NotWatched
 from ganger.history.gaps import describe_gaps, describe_gaps_at, gaps_between
 from ganger.history.lasting_changes import may_hide_changes
 from ganger.history.recent_versions import is_dump

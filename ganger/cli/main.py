@@ -22,7 +22,7 @@ from ganger.cli.source.flags import (
     normalize_boolean_flags,
 )
 from ganger.domain.errors import GangerError
-from ganger.domain.log.scheduler_version import VERSION
+from ganger.domain.events.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.questions.errors import format_os_error
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings

@@ -10,11 +10,11 @@ from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
 from ganger.questions.notes import warn
 
 if TYPE_CHECKING:
-    from ganger.domain.log.events import SchedulerConfigured
+    from ganger.domain.events import SchedulerConfigured
 
 
 def default_policy_config(name: str) -> "SchedulerConfigured":
-    from ganger.domain.log.events import SchedulerConfigured
+    from ganger.domain.events import SchedulerConfigured
 
     return SchedulerConfigured(gpu=GpuPolicy() if name == GPU else None)
 

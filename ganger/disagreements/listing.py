@@ -15,9 +15,9 @@ from ganger.advising.unmodelled_reasons import unmodelled_reasons_for_pods
 from ganger.disagreements.minimal_manifests import Manifest
 from ganger.disagreements.smallest_example import smallest_example
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.gaps import damage_notes
 from ganger.history.times.moments import Moment

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from ganger.domain.kube import kinds
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
 from ganger.interpreting.admission.api_types.storage import PersistentVolumeSource

@@ -27,12 +27,12 @@ from ganger.disagreements.minimal_manifests import (
     with_claim_references,
 )
 from ganger.domain.errors import Refused
+from ganger.domain.events import Advised, Event
 from ganger.domain.kube.kinds import NAMESPACE
-from ganger.domain.log.events import Advised, Event
 from ganger.domain.nodes.topology_counts import relevant_topology_counts
+from ganger.domain.objects import Pod, PodStage
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
-from ganger.domain.state.objects import Pod, PodStage
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.advice import recompute_advice
 from ganger.worker.batch import Batch

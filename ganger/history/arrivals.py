@@ -12,12 +12,12 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, pods_named_after
 from ganger.interpreting.describing.contention import Occupants

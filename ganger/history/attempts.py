@@ -6,11 +6,11 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.events import PodAdded, PodPlaced
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
-from ganger.domain.log.events import PodAdded, PodPlaced
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt
 from ganger.history.history import MAX_PAUSE_US, decode_attempt

@@ -7,10 +7,10 @@ from typing import NamedTuple, TypeAlias
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt, pod_phase_in

@@ -5,12 +5,12 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.objects import COMPOSITE, POD_GROUP
+from ganger.domain.reducer import fold
 from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.conditions import is_incomplete_condition_due, pod_condition_messages
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.history.lives import ObjectLife, log_subject_of_job

@@ -5,10 +5,10 @@ from functools import cached_property
 from itertools import takewhile
 from typing import Final
 
+from ganger.domain.events import Event, PodAdded, PodUpdated
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, PodAdded, PodUpdated
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_pods import (
     decode_in_order,

@@ -8,10 +8,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.stops import StopCause, StopSign
 from ganger.interpreting.workloads.lives.follower import PodFollower
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US, LifeStage, PodLife

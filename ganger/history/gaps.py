@@ -7,10 +7,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.errors import NotFound
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.log.events import NotWatched
 from ganger.domain.state.state import State
 from ganger.history.times.present import OVERDUE_US
 from ganger.interpreting.describing.event_summaries import describe_watch_gap

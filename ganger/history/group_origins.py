@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import PodGroupAdded
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Ref, always_visible
-from ganger.domain.log.events import PodGroupAdded
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.worker.cluster import Cluster
 

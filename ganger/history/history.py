@@ -14,10 +14,7 @@ from msgspec import UNSET
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.errors import CorruptLog
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
-from ganger.domain.kube.times import SECOND, rfc3339_micro
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Advised,
     BindingCompleted,
     Event,
@@ -32,8 +29,11 @@ from ganger.domain.log.events import (
     PodUpdated,
     VerdictObserved,
 )
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import POD_SCHEDULED
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
+from ganger.domain.kube.times import SECOND, rfc3339_micro
+from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.history.gaps import gaps_between
 from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer

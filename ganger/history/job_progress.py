@@ -5,10 +5,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
+from ganger.domain.events import PodGroupAdded
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.readable_amounts import gpus_first_key
-from ganger.domain.log.events import PodGroupAdded
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.followed_pods import decode_in_order, stages_after
 from ganger.worker.cluster import Cluster

@@ -15,11 +15,11 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import Added, ObjectObserved, PodAdded
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import Added, ObjectObserved, PodAdded
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.lives import log_subject_of_job
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup

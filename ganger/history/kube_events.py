@@ -5,11 +5,11 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import Added, Event, GroupAttempted, PodAdded, PodNominated
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, POD, kind_named
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
-from ganger.domain.log.events import Added, Event, GroupAttempted, PodAdded, PodNominated
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.stored_manifests import read_metadata
 from ganger.history.history import require_attempt_payload, stored_events_of
 from ganger.interpreting.describing.kube_events import (

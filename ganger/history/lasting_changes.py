@@ -10,13 +10,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.events import Event, NotWatched, SchedulerConfigured
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube import kinds
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import Event, NotWatched, SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP
+from ganger.domain.objects import COMPOSITE, POD_GROUP
 from ganger.history.gaps import gaps_between
 from ganger.history.recent_versions import RecentVersions, Version
 from ganger.history.routine_changes import (

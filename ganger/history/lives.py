@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.domain.state.stored_manifests import read_group
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster

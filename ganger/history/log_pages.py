@@ -5,9 +5,9 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 import msgspec
 
-from ganger.domain.log.envelope import Writers, decode_line
-from ganger.domain.log.events import VERSIONS, Payload
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import VERSIONS, Payload
+from ganger.domain.events.envelope import Writers, decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.history.gaps import damage_notes
 from ganger.store.chain import StoredEvent
 

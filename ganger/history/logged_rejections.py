@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.log.events import GroupAttempted, VerdictObserved
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import GroupAttempted, VerdictObserved
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
 from ganger.history.times.moments import Moment
 from ganger.interpreting.describing.rejection_reasons import (

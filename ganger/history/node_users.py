@@ -9,11 +9,11 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import asdict
 
+from ganger.domain.events import PodDeleted
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.events import PodDeleted
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.arrivals import LaterArrivals
 from ganger.history.attempts import SCHEDULED, AttemptInTime, attempts_of

@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.history.history import to_history_entries
 from ganger.history.updates import version_in

@@ -5,9 +5,9 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.recent_versions import is_dump
 from ganger.interpreting.findings.stops import Stop

@@ -12,11 +12,11 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import ObjectGone, ObjectObserved, Payload, PodDeleted, subject_of_read_object
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.phrase import Audience, Phrase, Ref, join_phrases, refs_in
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted, subject_of_read_object
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.change_words import describe_fields, format_value

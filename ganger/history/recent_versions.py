@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import Added, Deleted, Event, ObjectGone, ObjectObserved, Updated, kind_of
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Added, Deleted, Event, ObjectGone, ObjectObserved, Updated, kind_of
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.interpreting.findings.edits import Manifest

@@ -18,7 +18,7 @@ from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found_error
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import ResourceTotals, Totals, totals_of
 from ganger.history.attempts import SCHEDULED, AttemptInTime, attempts_of

@@ -6,9 +6,9 @@ from typing import Final, NamedTuple, TypeAlias
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.interpreting.describing.change_words import without_implied_fields
 from ganger.interpreting.describing.field_changes import changed_fields

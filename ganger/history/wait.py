@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
+from ganger.domain.events import PodAdded, PodAssumed, PodBound, PodPlaced
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.resources import effective_requests, to_quantity
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import Entity
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.state import State
 from ganger.history.arrivals import LaterArrivals
 from ganger.history.followed_pods import lives_of_pods

@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager, contextmanager
 from datetime import timedelta
 from typing import TYPE_CHECKING, Literal, overload
 
-from ganger.domain.log.events import PAYLOADS
+from ganger.domain.events import PAYLOADS
 from ganger.history.times.moments import parse_duration_us
 from ganger.library.arguments import (
     ManifestSource,

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Self
 
 from ganger.domain.errors import NotFound
-from ganger.domain.log.events import Event
+from ganger.domain.events import Event
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.library.arguments import silence_cli_output

@@ -5,8 +5,8 @@ from dataclasses import replace
 from os import PathLike, fspath
 from pathlib import Path
 
-from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import Event
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.library.arguments import StrPath, silence_cli_output
 from ganger.library.opened_cluster import OpenedCluster

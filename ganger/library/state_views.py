@@ -2,7 +2,7 @@
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.wording import nearest_name
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.effects import GroupQuorum, read_quorum
 from ganger.interpreting.describing.queue_listing import QueuedEntity, list_queue

@@ -13,8 +13,8 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
 from ganger.plan.load import Load, LoadNode, NodeChange
 from ganger.plan.node_pool import any_pod_selects_node_name, nodes_differ_only_in_name, rename_node_manifest
 from ganger.plan.repeated_refusals import UnloggedCluster

@@ -10,14 +10,14 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
+from ganger.domain.events import Event, NodeAdded
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Event, NodeAdded
 from ganger.domain.nodes.eligibility import fits_if_empty
-from ganger.domain.state.objects import SchedulingSpec
-from ganger.domain.state.reducer import fold
+from ganger.domain.objects import SchedulingSpec
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_pod_template_spec, read_node
 from ganger.interpreting.gpus.cards import Gpus

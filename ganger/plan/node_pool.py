@@ -11,11 +11,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts
 from ganger.domain.kube.times import LATEST
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import read_node
 from ganger.domain.state.totals import is_extended_resource
 from ganger.interpreting.gpus.cards import MODEL_LABELS, gpu_model_of

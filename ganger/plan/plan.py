@@ -12,9 +12,9 @@ import msgspec
 import zstandard
 from msgspec.structs import asdict, replace
 
+from ganger.domain.events import SchedulerConfigured
+from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.kube.times import LATEST
-from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.plan.goal import (
     RealAndRunWaits,
     WaitGoal,

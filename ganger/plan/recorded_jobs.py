@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain import objects
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.state import objects
 from ganger.interpreting.findings.stops import StopCause, StopSign
 from ganger.interpreting.gpus.cards import filter_gpu_resources
 from ganger.interpreting.workloads.jobs.pods_of_jobs import MAX_PODS

@@ -7,15 +7,15 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
+from ganger.domain import objects
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
 from ganger.domain.kube.taints import is_safe_to_tolerate
 from ganger.domain.kube.times import LATEST
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state import objects
 from ganger.domain.state.deadlines import max_run_seconds
 from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State

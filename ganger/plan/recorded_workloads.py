@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
+from ganger.domain import objects
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state import objects
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key

@@ -21,21 +21,21 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide, decide_for
+from ganger.domain.events import Event, Payload
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.events import Event, Payload
+from ganger.domain.objects import POD_GROUP, Pod
+from ganger.domain.queue.backoff import backoff_us
+from ganger.domain.queue.queue import Entity, Lane, LastOutcome, RefusedRequest
+from ganger.domain.queue.refused_entities import MinimumDemand
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.capacity_bound import CapacityBound
-from ganger.domain.scheduling.cycle import decide, decide_for
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.asks import demand_of
-from ganger.domain.state.backoff import backoff_us
-from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.pre_bind import next_bind_deadline
-from ganger.domain.state.queue import Entity, Lane, LastOutcome, RefusedRequest
 from ganger.domain.state.queueing_hints import has_topology_constraint
-from ganger.domain.state.reducer import fold
-from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.requeueing import simulate_repeated_refusal
 from ganger.domain.state.state import State
 from ganger.store.fair_lock import FairLock

@@ -7,9 +7,9 @@ from heapq import heapify, heappop, heappush
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.interpreting.job_life import JobLifecycle
 from ganger.plan.changing_nodes import ChangingNodes

@@ -6,9 +6,9 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.plan.load import LoadJob, LoadPods, LoadTemplate
 from ganger.simulate.job_controller import ascending_uids

@@ -8,9 +8,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
+from ganger.domain.events import ClusterObserved, NotUnderstood
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.history.times.moments import Moment as LogMoment
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.interpreting.workloads.read_scope import (

@@ -13,12 +13,12 @@ from ganger.advising.scheduler_verdicts import (
     gang_system_adapter,
     last_admission_verdict,
 )
+from ganger.domain.events import VerdictObserved
 from ganger.domain.kube.phrase import Audience, Ref, join_phrases
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.events import VerdictObserved
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
+from ganger.domain.queue.queue import Lane
 from ganger.domain.state.pre_bind import find_binding_blocker
-from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.history.gaps import describe_gaps_at
 from ganger.interpreting.describing.queue_listing import (

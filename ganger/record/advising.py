@@ -5,9 +5,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.advising.adviser import Adviser
+from ganger.domain.events import Advised
 from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Advised
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.needed_kinds import is_read_only_kind
 from ganger.interpreting.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS

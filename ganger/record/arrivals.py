@@ -5,7 +5,7 @@ from typing import NamedTuple, TypeAlias
 
 import msgspec
 
-from ganger.domain.log.events import GapCause
+from ganger.domain.events import GapCause
 from ganger.interpreting.observing.observer import Observation
 from ganger.sources.api_server.lists import Collection
 

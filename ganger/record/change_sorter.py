@@ -22,7 +22,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.observing.gangs.memberships import gang_refs_of
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
 from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter

@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.events import GapCause, NotWatched
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import GapCause, NotWatched
 from ganger.record.arrivals import Scope, WatchBroke
 
 MIN_GAP_US: Final = 2 * SECOND

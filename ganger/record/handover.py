@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from ganger.domain.errors import Forbidden
-from ganger.domain.log.events import Payload
+from ganger.domain.events import Payload
 from ganger.domain.state.state import State
 from ganger.record.arrivals import Arrival
 from ganger.record.obstacles import Obstacle

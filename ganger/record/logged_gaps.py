@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.log.events import CLUSTER, NotWatched
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import CLUSTER, NotWatched
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.store.skipped_damage import skipping_damage

@@ -15,10 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import POD, SCHEDULING
-from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Event,
     GapCause,
     KindListed,
@@ -27,7 +24,10 @@ from ganger.domain.log.events import (
     ObjectGone,
     Payload,
 )
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.kube.kinds import POD, SCHEDULING
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.interpreting.workloads.jobs.registry import readers_in

@@ -17,8 +17,8 @@ from http import HTTPStatus
 from typing import Final
 
 from ganger.domain.errors import GangerError
+from ganger.domain.events import GapCause
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import GapCause
 from ganger.interpreting.observing.observer import Observation
 from ganger.record.arrivals import (
     Arrival,

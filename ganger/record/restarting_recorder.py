@@ -10,7 +10,7 @@ from functools import partial
 from threading import Event as Flag
 
 from ganger.domain.errors import GangerError
-from ganger.domain.log.events import Keep
+from ganger.domain.events import Keep
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.record.progress import RecorderProgress
 from ganger.record.recorder import OUTAGES, RETRY_S, Recorder

@@ -14,12 +14,12 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.errors import Forbidden, Unfoldable
+from ganger.domain.events import ClusterObserved, Event, NotWatched, Payload
+from ganger.domain.events import Keep as Keep
+from ganger.domain.events.envelope import Writers
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.kinds import NODE, POD
-from ganger.domain.log.envelope import Writers
-from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
-from ganger.domain.log.events import Keep as Keep
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
-from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.journal import Journal, JournaledDict
 from ganger.interpreting.observing.observed_writers import find_writers

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from itertools import dropwhile
 
-from ganger.domain.log.events import Advised
+from ganger.domain.events import Advised
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.advice import recompute_advice
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from ganger.domain.log.events import Event, GroupAttempted, Payload
+from ganger.domain.cycle import decide, with_scheduler_version
+from ganger.domain.events import Event, GroupAttempted, Payload
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.scheduling.cycle import decide, with_scheduler_version
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt

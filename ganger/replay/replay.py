@@ -14,9 +14,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
-from ganger.domain.kube.kinds import CLAIM_KINDS
-from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     VERSIONS,
     Advised,
     ClaimReserved,
@@ -33,9 +31,11 @@ from ganger.domain.log.events import (
     PreemptionPaused,
     VolumeChosen,
 )
-from ganger.domain.log.scheduler_version import has_earlier_rules, is_replayed_by_default
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.events.envelope import Envelope, decode_line
+from ganger.domain.events.scheduler_version import has_earlier_rules, is_replayed_by_default
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.kube.kinds import CLAIM_KINDS
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer

@@ -12,14 +12,14 @@ from typing import Final, Literal, TypeAlias
 
 import msgspec
 
+from ganger.domain.events import subjects_of_event
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import subjects_of_event
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.domain.state.reducer import fold
+from ganger.domain.objects import COMPOSITE, POD_GROUP
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.batch_words import BatchWords, EventAt
 from ganger.history.excerpt import Excerpt

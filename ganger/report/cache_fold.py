@@ -13,8 +13,8 @@ from typing import Final
 import msgspec
 
 from ganger.domain.errors import Expired
+from ganger.domain.events import Event
 from ganger.domain.kube.times import EARLIEST, LATEST
-from ganger.domain.log.events import Event
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.domain.state.state import State
 from ganger.history.times.moments import log_start_time

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from ganger.domain.kube.kinds import POD
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.job_view import root_group_of

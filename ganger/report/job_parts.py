@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.state.objects import SchedulingSpec
+from ganger.domain.objects import SchedulingSpec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.interpreting.creation.defaults import with_pod_defaults

@@ -8,9 +8,9 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.kube.messages import PREEMPTION_REASONS
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or

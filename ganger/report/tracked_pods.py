@@ -7,9 +7,9 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.gpus.fractions import GpuFraction, parse_gpu_fraction, scheduler_allows_fractions
 from ganger.interpreting.workloads.jobs.job_view import root_group_of

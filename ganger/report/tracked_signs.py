@@ -5,10 +5,10 @@ from collections.abc import Iterable
 from operator import itemgetter
 from typing import Final
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP
+from ganger.domain.objects import COMPOSITE, POD_GROUP
 from ganger.domain.state.state import State
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH
 from ganger.history.stops import OwnPodNames, has_one_pod, lives_of_unseen_pods

@@ -11,11 +11,11 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.reducer import fold
+from ganger.domain.objects import Group, Pod
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or, read_metadata
 from ganger.history.gaps import has_lost_pods

@@ -7,7 +7,7 @@ from typing import Any
 
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs, top_level_job_of
 from ganger.interpreting.workloads.jobs.job_view import root_group_of

@@ -7,8 +7,8 @@ groups, and its conditions as verdicts.
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.log.observed_events import VerdictObserved
-from ganger.domain.state.objects import COMPOSITE, Group
+from ganger.domain.events.observed_events import VerdictObserved
+from ganger.domain.objects import COMPOSITE, Group
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.workloads.gang_systems.coscheduling import Coscheduling

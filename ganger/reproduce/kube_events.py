@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, TypeAlias
 
+from ganger.domain.events.observed_events import VerdictObserved
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import rfc3339, rfc3339_micro, strip_zero_micros
-from ganger.domain.log.observed_events import VerdictObserved
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import POD_SCHEDULED
+from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, ROUTINE
 from ganger.interpreting.workloads.reporters.kai import EVICTION_ANNOTATIONS

@@ -14,9 +14,9 @@ from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of
 from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, KINDS, NODE, PRIORITY_CLASS, WORKLOAD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import OWN_PLUGIN
 from ganger.domain.state.gating import BELOW_MINIMUM, is_in_gang_of_its_label
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import SUMMARY

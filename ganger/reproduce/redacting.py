@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ganger.domain.events import Payload
+from ganger.domain.events.observed_events import VerdictObserved
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import Payload
-from ganger.domain.log.observed_events import VerdictObserved
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.read_redactor import ReadRedactor
 from ganger.interpreting.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS

@@ -7,13 +7,13 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 import msgspec
 
+from ganger.domain.cycle import decide_for
 from ganger.domain.errors import Refused
+from ganger.domain.events import Event, PodAdded
 from ganger.domain.kube.kinds import POD, PRIORITY_CLASS, WORKLOAD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import Event, PodAdded
-from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.state.objects import PREEMPT_LOWER, PriorityClassFacts
-from ganger.domain.state.reducer import fold
+from ganger.domain.objects import PREEMPT_LOWER, PriorityClassFacts
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.priority import NO_CLASS, SYSTEM_CLASSES
 from ganger.interpreting.admission.resources import is_native_resource

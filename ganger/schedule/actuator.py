@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol
 
+from ganger.domain.events import Event, Payload, PodAssumed, PodEvicted
 from ganger.domain.kube.resources import PODS
-from ganger.domain.log.events import Event, Payload, PodAssumed, PodEvicted
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster

@@ -12,10 +12,10 @@ from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
 from typing import Final, TypeAlias
 
+from ganger.domain.events import BindingFailed, NodeRefused, Payload, PodAssumed
 from ganger.domain.kube.messages import binding_refused_text
-from ganger.domain.log.events import BindingFailed, NodeRefused, Payload, PodAssumed
+from ganger.domain.objects import Pod
 from ganger.domain.state.conditions import SCHEDULER_ERROR
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
 from ganger.domain.state.state import State
 from ganger.schedule.actuator import (

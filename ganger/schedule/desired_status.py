@@ -7,10 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
-from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.conditions import UNSCHEDULABLE
-from ganger.domain.state.objects import (
+from ganger.domain.objects import (
     DISRUPTION_TARGET,
     POD_GROUP,
     POD_SCHEDULED,
@@ -18,7 +15,10 @@ from ganger.domain.state.objects import (
     Pod,
     StatusCondition,
 )
-from ganger.domain.state.queue import Entity, Lane
+from ganger.domain.queue.queue import Entity, Lane
+from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
+from ganger.domain.scheduling.gpu.reservations import active_reservations
+from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.interpreting.workloads.controllers.node_pools import read_node_pools

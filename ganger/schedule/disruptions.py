@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
+from ganger.domain.objects import DISRUPTION_TARGET, Pod
 from ganger.schedule.status_patches import find_condition
 
 

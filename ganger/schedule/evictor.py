@@ -15,10 +15,10 @@ from collections.abc import Iterator, Sequence
 from http import HTTPStatus
 from typing import Final
 
+from ganger.domain.events import Deletion, Payload, PodEvicted, PodNominated, PodUpdated
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodNominated, PodUpdated
-from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
-from ganger.domain.state.queue import Lane
+from ganger.domain.objects import DISRUPTION_TARGET, Pod
+from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
 from ganger.schedule.actuator import TurnContext, latest_decision_event_for_pod
 from ganger.schedule.api_requests import ServerAnswer

@@ -13,7 +13,7 @@ from http import HTTPStatus
 from typing import Any, Final
 
 from ganger.domain.kube.times import SECOND, rfc3339_micro
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.describing.kube_events import PREEMPTED, RELEASED, EventType, truncate_note
 from ganger.schedule.api_requests import MERGE_PATCH, RequestSender, ServerAnswer, WriteRequest
 from ganger.schedule.status_patches import backoff_us_after_failures

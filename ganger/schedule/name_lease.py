@@ -13,8 +13,8 @@ from http import HTTPStatus
 from typing import Final
 
 from ganger.domain.errors import GangerError
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.interpreting.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
 from ganger.record.handover import LEASE_POLL_S, SchedulerRole
 from ganger.record.obstacles import Obstacle

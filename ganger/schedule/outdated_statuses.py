@@ -15,13 +15,13 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
+from ganger.domain.queue.queue import Entity, Queue
 from ganger.domain.scheduling.gpu.reservations import (
     active_reservations,
     is_blocked_by_reservation,
     next_policy_deadline,
 )
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
-from ganger.domain.state.queue import Entity, Queue
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import avoided_nodes
 

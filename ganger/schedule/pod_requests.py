@@ -11,9 +11,9 @@ from concurrent.futures import Future
 from http import HTTPStatus
 from typing import Any, Final, Literal
 
+from ganger.domain.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_api_path
 

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import DISRUPTION_TARGET
+from ganger.domain.objects import DISRUPTION_TARGET
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
 from ganger.interpreting.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME

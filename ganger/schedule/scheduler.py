@@ -11,9 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.profile import DEFAULT_PROFILE
-from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     BindingCompleted,
     BindingFailed,
     Event,
@@ -22,6 +20,8 @@ from ganger.domain.log.events import (
     PodStuck,
     SchedulerConfigured,
 )
+from ganger.domain.kube.profile import DEFAULT_PROFILE
+from ganger.domain.kube.times import SECOND
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.job_kind import JobKind

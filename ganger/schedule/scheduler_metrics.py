@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from ganger.domain.log.events import GroupAttempted
+from ganger.domain.events import GroupAttempted
 from ganger.record.obstacles import Obstacle
 from ganger.worker.cluster import Cluster
 

@@ -13,7 +13,7 @@ from http import HTTPStatus
 from typing import Any, Final, Protocol
 
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.state.objects import StatusCondition
+from ganger.domain.objects import StatusCondition
 from ganger.schedule.api_requests import RequestSender, ServerAnswer, WriteRequest
 
 MAX_IN_FLIGHT: Final = 8

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeAlias
 
+from ganger.domain import events as ev
 from ganger.domain.kube.messages import (
     AVOIDED_NODES_MESSAGE,
     HELD_ROOM_MESSAGE,
@@ -20,12 +21,11 @@ from ganger.domain.kube.messages import (
     preempted_by_text,
 )
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log import events as ev
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gpu.services import bound_and_pending_replicas
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.kube_events import (
     FAILED,

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.events import ResourceClaimAdded
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
-from ganger.domain.log.events import ResourceClaimAdded
 from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
 from ganger.worker.cluster import Cluster
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import Generic, TypeVar
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.domain.state.state import State
 from ganger.interpreting.gpus.cards import Gpus
 from ganger.interpreting.gpus.counts import GpuCounts

@@ -17,8 +17,8 @@ import msgspec
 from ganger.domain.errors import GangerError, NotFound, Refused
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_named
 from ganger.domain.kube.messages import NOT_HELPFUL
-from ganger.domain.state.objects import POD_SCHEDULED, Pod
-from ganger.domain.state.queue import Lane
+from ganger.domain.objects import POD_SCHEDULED, Pod
+from ganger.domain.queue.queue import Lane
 from ganger.history.times.moments import parse_duration_us
 from ganger.interpreting.admission.documents import read_documents
 from ganger.interpreting.describing.queue_listing import queue_sort_key

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from ganger.domain.errors import GangerError
+from ganger.domain.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.interpreting.job_life import JobLifecycle
 from ganger.report.totals import percentile

@@ -75,7 +75,7 @@ def _extended_resource_names(state: "State") -> list[str]:
 def _group_row_values_by_key(
     state: "State", kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
-    from ganger.domain.state.queue import Lane
+    from ganger.domain.queue.queue import Lane
     from ganger.interpreting.describing.figures import VerdictKind
     from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
     from ganger.why.explaining.question import (

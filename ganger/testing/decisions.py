@@ -4,10 +4,10 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.log.events import GroupAttempted
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.cycle import decide
+from ganger.domain.events import GroupAttempted
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import Divergence, ReplaySource, replay

@@ -4,8 +4,8 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.log.events import Event
-from ganger.domain.state.reducer import fold
+from ganger.domain.events import Event
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import ReplaySource

@@ -6,11 +6,11 @@ from typing import TypeAlias
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import decode_line, encode_line
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events.envelope import decode_line, encode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource, StoredLog

@@ -12,9 +12,9 @@ from typing import Any
 
 import msgspec
 
+from ganger.domain.cycle import decide
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.store.beginnings import LogStart
 from ganger.testing.decisions import decision_to_plain_data, find_replay_difference

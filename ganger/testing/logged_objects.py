@@ -12,10 +12,10 @@ from fractions import Fraction
 from math import isqrt
 from typing import Final
 
+from ganger.domain import events as ev
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.testing.lines import manifest_in
 from ganger.testing.manifests import Manifest
 

@@ -23,14 +23,14 @@ from hypothesis import strategies as st
 from hypothesis.errors import HypothesisException
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.errors import CorruptLog, PositionConflict
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.configuration.write import dump_configuration

@@ -5,9 +5,9 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property
 from typing import Any, Self, overload
 
+from ganger.domain.events import Event
 from ganger.domain.kube.kinds import Kind, kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event
 from ganger.library.cluster_questions import ClusterQuestions
 from ganger.testing.arguments import Manifests, as_flat_list, with_namespace
 from ganger.testing.manifests import Manifest

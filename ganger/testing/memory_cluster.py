@@ -7,14 +7,14 @@ from typing import Any, Self
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide, decide_for, next_decision_time
+from ganger.domain.events.envelope import SCHEDULER, USER
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import SCHEDULER, USER
-from ganger.domain.scheduling.cycle import decide, decide_for, next_decision_time
+from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
 from ganger.domain.state.pre_bind import binding_outcome_events
-from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.testing.arguments import Manifests, as_flat_list, with_namespace

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, NamedTuple, Self
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.events.envelope import SCHEDULER, Draft, canonical_json
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import SCHEDULER, Draft, canonical_json
-from ganger.domain.log.upcasters import encode_event_for_append
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.library.arguments import When
 from ganger.library.cluster_questions import ClusterQuestions

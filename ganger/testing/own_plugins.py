@@ -6,7 +6,7 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import NamedTuple
 
-from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.installed import install, installed, set_plugin_loader
 from ganger.replay.replay import ReplaySource
 from ganger.testing.lines import events_of, initial_state_of

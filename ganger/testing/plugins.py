@@ -12,12 +12,12 @@ from typing import Any, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.phrase import Audience, phrase
 from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape, shape_of
-from ganger.domain.log import events as ev
 from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore

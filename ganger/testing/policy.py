@@ -6,9 +6,11 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide_for
 from ganger.domain.kube.resources import PODS
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide_for
+from ganger.domain.objects import Vacancies
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.gpu.contenders import earliest_hold_time
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
@@ -17,9 +19,7 @@ from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.deadlines import deadline_of, latest_deadline
 from ganger.domain.state.gpu.pauses import preemption_pause
-from ganger.domain.state.objects import Vacancies
 from ganger.domain.state.pod_ends import ends_by_itself
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import wanted_pod_count, will_replace_lost_pod
 from ganger.testing.differences import BrokenRule, Difference

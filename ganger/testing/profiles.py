@@ -2,6 +2,7 @@
 
 from hypothesis import strategies as st
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.policy import ORDERS, GpuPolicy
 from ganger.domain.kube.profile import (
     CPU_AND_MEMORY,
@@ -12,7 +13,6 @@ from ganger.domain.kube.profile import (
     Weights,
 )
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.testing.manifests import Manifest

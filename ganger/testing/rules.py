@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from itertools import takewhile, zip_longest
 from typing import Final
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log import events as ev
 from ganger.testing.differences import BrokenRule, Difference, Unequal
 from ganger.testing.logged_objects import LoggedObjects, may_preempt, priority_in
 

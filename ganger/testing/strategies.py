@@ -12,8 +12,8 @@ from typing import TypeVar
 
 from hypothesis import strategies as st
 
+from ganger.domain.events import Event
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event
 from ganger.testing.actions import (
     TOLERATION,
     Action,

@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.gang_systems.kueue import Kueue
 from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind

@@ -5,9 +5,9 @@ from itertools import count
 from typing import Any, Final
 from uuid import NAMESPACE_URL, uuid5
 
+from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.admit import Change

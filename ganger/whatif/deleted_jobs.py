@@ -4,10 +4,10 @@ from collections.abc import Iterable, Sequence
 from itertools import chain
 
 from ganger.domain.errors import NotFound
+from ganger.domain.events import ObjectGone, Payload
+from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import NAMESPACE, POD_GROUP, Kind, find_kind, not_found_error
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import ObjectGone, Payload
 from ganger.history.lookup.absent_gangs import find_declaration
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder

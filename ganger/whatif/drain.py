@@ -13,14 +13,14 @@ from typing import Any, Final
 from msgspec import Raw, json
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import PodAdded
+from ganger.domain.events.envelope import USER, canonical_json
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.taints import NO_EXECUTE, format_taint, is_taint_tolerated
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count
-from ganger.domain.log.envelope import USER, canonical_json
-from ganger.domain.log.events import PodAdded
+from ganger.domain.objects import Pod
 from ganger.domain.state.budgets import DisruptionBudget, budget_status_from_expected_pods
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.owners import (
     controller_reference,

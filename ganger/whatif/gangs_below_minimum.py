@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from ganger.advising.scheduler_verdicts import gang_system_adapter
-from ganger.domain.log.envelope import USER
+from ganger.domain.events.envelope import USER
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.member_counts import MemberCounts
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart

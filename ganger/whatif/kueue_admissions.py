@@ -15,7 +15,7 @@ from typing import Final
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.reader import PodRole
 from ganger.interpreting.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading

@@ -8,11 +8,11 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
+from ganger.domain.events import PersistentVolumeClaimAdded, PersistentVolumeClaimDeleted, PodAdded
+from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import PersistentVolumeClaimAdded, PersistentVolumeClaimDeleted, PodAdded
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Manifest, PutObject
 from ganger.interpreting.findings.finding import Finding, Stage

@@ -6,9 +6,9 @@ from itertools import count, islice
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import NODE, not_found_error
 from ganger.domain.kube.taints import NO_SCHEDULE
-from ganger.domain.log.envelope import USER
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.interpreting.findings.edits import ChangeObject
 from ganger.interpreting.workloads.jobs.owners import is_daemon_or_mirror_pod

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.submitted_jobs import SubmittedJob

@@ -8,12 +8,12 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import NotFound
+from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Audience, always_visible
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.timeline import ResourceInTime

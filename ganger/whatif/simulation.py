@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.state.queue import Lane
+from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import LogMoment
 from ganger.store.chain import LogHead

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Audience, Ref
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding

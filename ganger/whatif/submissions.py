@@ -10,11 +10,11 @@ from typing import Any, Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain.events import Payload, PodAdded
+from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Audience, Ref, join_phrases
-from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import Payload, PodAdded
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
 from ganger.interpreting.findings.codes import Code

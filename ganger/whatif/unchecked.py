@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.admit import UNKNOWN_FIELD
 from ganger.interpreting.findings.codes import Code, Trait

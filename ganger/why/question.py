@@ -9,7 +9,7 @@ from typing import TypeAlias
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.phrase import Audience, Phrase, Ref, RefList, always_visible, phrase
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.gaps import add_gaps_to_not_found, asking_about_moment, describe_gaps_at
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion

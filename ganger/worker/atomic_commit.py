@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
-from ganger.domain.log.envelope import NO_WRITERS, OBSERVER, SCHEDULER, Draft, Writers
-from ganger.domain.log.events import Event, Payload
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
+from ganger.domain.events import Event, Payload
+from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, SCHEDULER, Draft, Writers
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.errors import CommitConflict

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.objects import TERMINAL_PHASES, Group, Pod, PriorityClassFacts
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, gang_label_of
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
-from ganger.domain.state.objects import TERMINAL_PHASES, Group, Pod, PriorityClassFacts
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_priority_class
 from ganger.interpreting.admission import admit

@@ -7,9 +7,9 @@ list, from which it is built when it is first needed, and again after a rollback
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gating import GANG_NAME, gang_label_of, is_in_gang_of_its_label
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
 if TYPE_CHECKING:  # slow to import

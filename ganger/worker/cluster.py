@@ -10,9 +10,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from ganger.domain.errors import Forbidden, PositionConflict
+from ganger.domain.events.envelope import USER
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.log.envelope import USER
-from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.interpreting.admission.given_objects import ManifestOrModel
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.errors import DamageFound, StoreError

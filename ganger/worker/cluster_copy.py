@@ -11,7 +11,7 @@ from operator import is_
 from typing import NoReturn
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.events import Event, subjects_of_event
+from ganger.domain.events import Event, subjects_of_event
 from ganger.domain.state.state import State
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.continued_log import ContinuedLog

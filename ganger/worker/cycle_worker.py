@@ -10,10 +10,10 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
+from ganger.domain.cycle import decide, next_decision_time
 from ganger.domain.errors import GangerError, PositionConflict
-from ganger.domain.log.envelope import SCHEDULER
-from ganger.domain.log.events import Event, GroupAttempted, Payload
-from ganger.domain.scheduling.cycle import decide, next_decision_time
+from ganger.domain.events import Event, GroupAttempted, Payload
+from ganger.domain.events.envelope import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
 from ganger.domain.state.pre_bind import binding_outcome_events, next_bind_deadline

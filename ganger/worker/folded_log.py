@@ -10,9 +10,9 @@ from itertools import islice
 from typing import TYPE_CHECKING, TypeVar
 
 from ganger.domain.errors import CorruptLog, Expired
-from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.events import Event
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.chain import LogHead, StoredEvent

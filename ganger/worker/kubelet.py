@@ -10,8 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from operator import attrgetter
 from typing import Any
 
-from ganger.domain.kube.times import LATEST, SECOND, rfc3339
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     BindingCompleted,
     BindingFailed,
     Deletion,
@@ -24,7 +23,8 @@ from ganger.domain.log.events import (
     PodEvicted,
     PodUpdated,
 )
-from ganger.domain.state.objects import Pod
+from ganger.domain.kube.times import LATEST, SECOND, rfc3339
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.worker.batch import Batch

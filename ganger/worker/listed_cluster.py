@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
-from ganger.domain.log.envelope import NO_WRITERS, OBSERVER, Draft, Writers, encode_line
-from ganger.domain.log.events import Event, Payload, PodAdded, subjects_of_event
-from ganger.domain.log.upcasters import encode_event_for_append
+from ganger.domain.events import Event, Payload, PodAdded, subjects_of_event
+from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, Draft, Writers, encode_line
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.store.beginnings import LogStart

@@ -7,14 +7,14 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.errors import CorruptLog, Expired
+from ganger.domain.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
 from ganger.domain.kube.kinds import PRIORITY_CLASS, Kind
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
+from ganger.domain.objects import Group, NodeRecord, Pod, StatusCondition, StoredObject
 from ganger.domain.state.budgets import BudgetCounts, compute_budget_status
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import is_in_gang_of_its_label
-from ganger.domain.state.objects import Group, NodeRecord, Pod, StatusCondition, StoredObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS

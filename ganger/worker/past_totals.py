@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import Event
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
 from ganger.store.errors import StoreError

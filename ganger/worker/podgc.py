@@ -4,10 +4,10 @@ Pods that were imported from another cluster stay: if their node is missing ther
 Source: Kubernetes 1.37, pkg/controller/podgc; decision 11.
 """
 
+from ganger.domain.events.envelope import IMPORT, decode_line
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import IMPORT, decode_line
-from ganger.domain.state.objects import NodeAbsence
+from ganger.domain.objects import NodeAbsence
 from ganger.domain.state.state import State
 from ganger.store.log import EventLog
 from ganger.worker.batch import Batch

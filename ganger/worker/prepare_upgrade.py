@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from contextlib import closing
 
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.store.damage import remember_damage
 from ganger.store.log import EventLog

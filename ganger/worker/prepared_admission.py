@@ -11,7 +11,7 @@ from typing import Any, Generic, TypeVar
 
 from ganger.domain.errors import BadRequest, Invalid, Refused
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.state.objects import PriorityClassFacts
+from ganger.domain.objects import PriorityClassFacts
 from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import ObjectRead, RequestView
 

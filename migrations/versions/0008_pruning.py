@@ -6,7 +6,7 @@ import msgspec
 import sqlalchemy as sa
 from alembic import op
 
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 
 revision: str = "0008"
 down_revision: str | None = "0007"

@@ -18,7 +18,7 @@ from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import InvalidatePoolError, OperationalError
 from sqlalchemy.pool import ConnectionPoolEntry
 
-from ganger.domain.log.hash_chain import GENESIS
+from ganger.domain.events.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
 from ganger.store.databases.backend import DiskUsage

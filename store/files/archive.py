@@ -15,8 +15,8 @@ from typing import BinaryIO, Final
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Envelope, canonical_json, decode_line
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import Envelope, canonical_json, decode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import LogStart, LogStartWithEvents, parse_state_line
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import BadArchive, StoreError

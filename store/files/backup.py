@@ -26,8 +26,8 @@ import msgspec
 from sqlalchemy import ColumnElement, Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import VERSIONS
+from ganger.domain.events import VERSIONS
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.state.snapshots.codec import FORMAT as STATE_FORMAT
 from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
 from ganger.store.beginnings import LogStartWithEvents

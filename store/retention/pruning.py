@@ -14,8 +14,8 @@ import msgspec
 from sqlalchemy import Column, Connection, delete, exists, func, select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_carried_event_checksums, write_log_start
 from ganger.store.beginnings import LogStart, event_checksum
 from ganger.store.brief_lock import lock_stream_briefly

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from ganger.advising import adviser, shadow_scheduler
 from ganger.advising.adviser import INCOMPLETE_AFTER_US, TIME_SLICE_US, Adviser
+from ganger.domain.events import Advised, PodAndNode
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Advised, PodAndNode
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.advice import advice_on_entity
 from ganger.interpreting.observing.observer import Observation

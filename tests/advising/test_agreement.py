@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from ganger.domain.events import VerdictObserved
 from ganger.domain.kube.kinds import POD, kind_named
-from ganger.domain.log.events import VerdictObserved
 from ganger.store.engine import Store
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.question import why

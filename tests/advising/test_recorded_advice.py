@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from ganger.domain.events import DIFFERS, Advised
 from ganger.domain.kube.messages import GATED_MESSAGE
-from ganger.domain.log.events import DIFFERS, Advised
 from ganger.domain.state.conditions import pod_condition_messages
 from ganger.replay.replay import StoredLog, replay
 from ganger.simulate.scenarios import normalize_message, strip_composite_group_wording

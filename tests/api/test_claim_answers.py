@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store
 from support.commands.cli_world import Ganger

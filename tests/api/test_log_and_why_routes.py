@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.log.hash_chain import GENESIS
+from ganger.domain.events.hash_chain import GENESIS
 from support.objects.build import group, node, pod
 from support.running.api_world import CORE, GANGER_V1, GROUPS, NODES, PODS, Api
 

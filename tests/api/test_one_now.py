@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.log.events import NotWatched
 from ganger.history.times.present import present_time
 from ganger.record.writer import RecordWriter
 from ganger.worker.clocks import SystemClock

@@ -22,9 +22,9 @@ from msgspec import inspect as info
 from ganger.api.kubernetes.object_schemas import object_schemas
 from ganger.api.routers.whatif import WhatIfRequest
 from ganger.api.schemas import request_body_schema, response_schemas
-from ganger.domain.log.envelope import Draft, canonical_json
-from ganger.domain.log.events import PAYLOADS, VERSIONS
-from ganger.domain.log.upcasters import encode_event_for_append
+from ganger.domain.events import PAYLOADS, VERSIONS
+from ganger.domain.events.envelope import Draft, canonical_json
+from ganger.domain.events.upcasters import encode_event_for_append
 from support.objects.build import VIRTUAL_START_US
 from support.objects.two_tenants import simulate
 from support.paths import DATA, REPO

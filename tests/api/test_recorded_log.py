@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.log.events import NotWatched
+from ganger.domain.events import NotWatched
 from ganger.store.log import EventLog
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import node, pod

@@ -6,9 +6,9 @@ from random import Random
 import pytest
 
 from ganger.audit.rejections import RejectionFilter, list_rejections
+from ganger.domain.events import VerdictObserved
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import VerdictObserved
 from ganger.history.attempts import attempts_of
 from ganger.interpreting.observing.read_redactor import ReadRedactor
 from ganger.interpreting.redaction.pseudonyms import Pseudonyms

@@ -7,9 +7,9 @@ from ganger.audit.rejection_causes import examination
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.story import build_story_page
+from ganger.domain.events import KindListed
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import KindListed
 from ganger.history.excerpt import Excerpt
 from support.objects.build import group, node, pod
 from support.paths import DATA

@@ -5,8 +5,8 @@ import pytest
 from ganger.changes import stuck_jobs
 from ganger.changes.listing import ChangesSearch, list_changes
 from ganger.domain.errors import BadRequest, NotFound
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import NotWatched
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import node, pod

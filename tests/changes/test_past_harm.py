@@ -9,8 +9,8 @@ import pytest
 from ganger.changes import stuck_jobs
 from ganger.changes.listing import list_changes
 from ganger.changes.past_harm import PastHarm
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import NotWatched
 from ganger.history import stops
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.retention import prune

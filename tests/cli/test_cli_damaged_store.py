@@ -9,10 +9,10 @@ import pytest
 from sqlalchemy import delete, select, update
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.store.damage import remember_damage
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import MarkedAsDamaged, StoreError

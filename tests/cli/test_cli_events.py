@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD
-from ganger.domain.log import events as ev
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 from support.objects.build import group, node, pod
 from support.objects.strategies import priority_class

@@ -9,8 +9,8 @@ from typing import NamedTuple
 import pytest
 
 from examples.incidents.make import INCIDENTS, make
-from ganger.domain.log.events import Payload
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import Payload
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.replay.replay import ArchivedLog
 from support.commands.cli_world import Ganger, Golden
 

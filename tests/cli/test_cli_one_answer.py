@@ -6,8 +6,8 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from ganger.domain.events import ObjectGone
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.events import ObjectGone
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.totals import totals_of

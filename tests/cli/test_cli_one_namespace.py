@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from ganger.advising.unmodelled_reasons import sanitized_reasons
+from ganger.domain.events.observed_events import ReadScope
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
-from ganger.domain.log.observed_events import ReadScope
 from ganger.interpreting.workloads.read_scope import (
     describe_forbidden_kinds,
     describe_kubectl_refusal,

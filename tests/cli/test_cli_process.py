@@ -274,7 +274,7 @@ UNREAD = {
 DECIDING = {
     "ganger.interpreting.admission.admit",
     "ganger.why.explaining.explain",
-    "ganger.domain.scheduling.cycle",
+    "ganger.domain.cycle",
     "ganger.domain.scheduling.preemption",
 }
 PLUGINS = {"ganger.domain.nodes.plugins.registry", "ganger.domain.devices.cel"}

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import Profile
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.interpreting.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,

@@ -13,8 +13,8 @@ import pytest
 from ganger.api.clusters import Clusters
 from ganger.cli.main import run
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.log.events import NotWatched
 from ganger.record.writer import RecordWriter
 from ganger.worker.clocks import SystemClock
 from support.commands.cli_world import Ganger, MemoryCluster, Result, sample_cluster

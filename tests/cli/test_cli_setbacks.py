@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain.events import HoldPaused
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import HoldPaused
 from ganger.store.log import EventLog
 from support.commands.cli_world import open_new_store
 from support.failing_cluster.kubelets import Fault

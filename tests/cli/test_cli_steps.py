@@ -5,7 +5,7 @@ import json
 import msgspec
 import pytest
 
-from ganger.domain.log.envelope import canonical_json, decode_line
+from ganger.domain.events.envelope import canonical_json, decode_line
 from ganger.testing import Lines, MemoryCluster, lines_of, node, pod
 from ganger.testing.failures import save_log_to_file
 from ganger.testing.manifests import composite, group_with_pods

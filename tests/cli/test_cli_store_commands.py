@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from ganger.domain.log.events import PodBound, SchedulerConfigured
+from ganger.domain.events import PodBound, SchedulerConfigured
 from ganger.store.schema_revision import REVISION
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 from support.objects.build import composite, group, node, pod
@@ -237,7 +237,7 @@ def test_replay_of_an_intact_log_reports_the_same_head_hash(
 def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ganger: Ganger) -> None:
     memory_cluster = MemoryCluster(folder).apply(node("n1"), node("n2"), pod("a"))
     binding = PodBound(node="n2", pod="default/a", uid="uid-3")
-    from ganger.domain.scheduling.cycle import decide
+    from ganger.domain.cycle import decide
 
     decision = decide(memory_cluster.cluster.state, memory_cluster.clock.now())
     assert decision is not None

@@ -15,9 +15,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.testing.manifests import (
     budget,

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from ganger.domain.cycle import decide
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.cycle import decide
 from support.commands.cli_world import Ganger, MemoryCluster
 from support.objects.build import node, pod
 from support.running.observed import refused

@@ -1,7 +1,7 @@
 """`whatif` on a saved cluster: with another policy, and with a fault of ganger."""
 
 from ganger.cli.main import run
-from ganger.domain.log.events import PodDeleted
+from ganger.domain.events import PodDeleted
 from ganger.whatif import whatif
 from ganger.why.counterfactuals import search_budget
 from ganger.why.trial.trial import Trial

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.events.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log

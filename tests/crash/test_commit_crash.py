@@ -7,9 +7,9 @@ from itertools import count
 
 import pytest
 
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import PodBound
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import PodBound
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND, rfc3339_micro
-from ganger.domain.log import events as ev
 from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io_v1, events_about_pod, recent_events
 from ganger.interpreting.describing.kube_events import HOUR, KubeEvent
 from ganger.store.engine import Store

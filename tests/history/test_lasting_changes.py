@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import NotWatched
 from ganger.history.lasting_changes import read_changes
 from ganger.history.recent_versions import RecentVersions
 from ganger.interpreting.describing.field_changes import changed_fields, undo_field

@@ -8,8 +8,8 @@ import pytest
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain.events import PodAdded, PodBound
 from ganger.domain.kube.times import SECOND, rfc3339_micro
-from ganger.domain.log.events import PodAdded, PodBound
 from ganger.history import wait
 from ganger.queue import listing as queue_contention
 from ganger.queue.listing import queue_listing_of

@@ -16,7 +16,7 @@ import yaml
 
 import ganger as library
 from ganger.cli import console
-from ganger.domain.log.events import GroupAttempted
+from ganger.domain.events import GroupAttempted
 from ganger.questions.notes import set_display
 from ganger.replay.exporting.retention import prune
 from ganger.testing import ClusterMachine

@@ -11,8 +11,8 @@ from ganger.api.routers.whatif import WhatIfRequest
 from ganger.api.schemas import described_schemas, mark_defaults_as_required, request_body_schema
 from ganger.cli.main import ganger as command_line
 from ganger.cli.verification import Verification
-from ganger.domain.log.envelope import Envelope
-from ganger.domain.log.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
+from ganger.domain.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
+from ganger.domain.events.envelope import Envelope
 from ganger.plan.job_sets import GoalRun
 from ganger.plan.plan import CapacityPlan, GoalRecordedWaits
 from ganger.replay.steps import Step

@@ -7,8 +7,8 @@ import yaml
 
 from ganger.cli.commands import why
 from ganger.cli.main import ganger
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.interpreting.admission.api_types.kube_scheduler import Ganger
 from ganger.interpreting.admission.configuration.policy import dump_policy
 from ganger.interpreting.admission.configuration.write import dump_configuration

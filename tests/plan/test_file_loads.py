@@ -4,8 +4,8 @@ from fractions import Fraction
 
 import pytest
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.plan.file_load import read_load_from_file
 from ganger.plan.load import LoadWorkload
 from ganger.plan.node_pool import indexes_of_similar_nodes, nodes_column_footnote, with_generated_nodes

@@ -4,9 +4,9 @@ import pytest
 from msgspec import Raw
 from msgspec.structs import replace
 
+from ganger.domain.events import PodTimes, PodUpdated
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodTimes, PodUpdated
 from ganger.plan.load import drop_jobs_fitting_no_node
 from ganger.plan.node_pool import default_node_pool, indexes_of_similar_nodes, nodes_column_footnote
 from ganger.plan.withdrawals import Withdrawn

@@ -8,8 +8,8 @@ import pytest
 from msgspec import Raw
 from msgspec.structs import replace
 
+from ganger.domain.events import ObjectObserved, SchedulerConfigured
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
 from ganger.plan.load import CannotPlan

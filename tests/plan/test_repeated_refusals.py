@@ -7,9 +7,9 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.plan import repeated_refusals as equal_entities
 from ganger.plan.repeated_refusals import SkippingWorker, UnloggedCluster

@@ -1,7 +1,7 @@
 """The load of a store of `ganger schedule`, in which Pods leave their gangs and follow leaders."""
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.plan.recorded_load import read_load_from_store
 from ganger.plan.run import simulate_load
 from support.objects.leaders import job_of_set

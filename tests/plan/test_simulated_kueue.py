@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.cli.policies import default_policy_config
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical_json
 from ganger.interpreting.gpus.cards import CARD
 from ganger.interpreting.quota.objects import KueuePodSet
 from ganger.plan.load import KueueChange, KueueDelays, LoadNode, LoadWorkload, load_of_trace

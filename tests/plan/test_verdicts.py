@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical_json
 from ganger.plan.goal import WaitGoal, describe_simulation_mismatch, recorded_and_simulated_waits
 from ganger.plan.job_sets import split_jobs_for_goal
 from ganger.plan.load import KueueChange, LoadWorkload

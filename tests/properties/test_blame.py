@@ -5,8 +5,8 @@ from collections import defaultdict
 import msgspec
 import pytest
 
+from ganger.domain.events import ObjectGone, ObjectObserved, kind_of
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import ObjectGone, ObjectObserved, kind_of
 from ganger.why.question import search_budget, why_job
 from support.objects.changing_clusters import random_day
 from support.running.observed import observed

@@ -13,8 +13,8 @@ import pytest
 from msgspec.structs import replace
 from sqlalchemy import event, func, select
 
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.history.timeline import build_timeline
 from ganger.replay.exporting.retention import prune

@@ -6,14 +6,14 @@ from unittest.mock import patch
 
 import pytest
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.policy import GPU, POLICIES
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.nodes.claim_usage import ClaimUsage, NodeFilterResults
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.exporting.retention import prune

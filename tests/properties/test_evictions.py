@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.victims import priority_as_victim
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from support.comparing.decision_invariants import check_preemption_helps

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits_on_node
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod

@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule, run_state_machine_as_test
 from msgspec.structs import replace
 
+from ganger.domain.events import PodBound, SchedulerConfigured
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodBound, SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.testing.actions import ChangeField

@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.log.events import GroupFinding, PodBound, SchedulerConfigured
+from ganger.domain import cycle
+from ganger.domain.cycle import decide
+from ganger.domain.events import GroupFinding, PodBound, SchedulerConfigured
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling import cycle
 from ganger.domain.scheduling import group_tree as tree
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.diagnosis import diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome

@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.events import GroupAttempted, PodBound
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import KINDS
-from ganger.domain.log.events import GroupAttempted, PodBound
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.interpreting.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.replay.exporting.log_window import (

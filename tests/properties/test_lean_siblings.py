@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.log.events import PodBound, SchedulerConfigured
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.cycle import decide
+from ganger.domain.events import PodBound, SchedulerConfigured
 from support.objects.build import Manifest, MemoryLog, composite, node
 from support.objects.trees import child_composite, group_with_pods
 

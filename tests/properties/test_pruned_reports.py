@@ -16,8 +16,8 @@ import zstandard
 from sqlalchemy import delete, select
 
 from ganger.cli.text.report import render_report
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.state.state import State
 from ganger.replay.exporting.retention import prune
 from ganger.report import cache_fold

@@ -11,11 +11,11 @@ from hypothesis import strategies as st
 import ganger
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import Paging, RejectionFilter, find_rejections
+from ganger.domain.events import SchedulerConfigured
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import NODE, POD, kind_named
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.replay.exporting.retention import prune
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from ganger.audit import rejections_of_period
 from ganger.audit.rejections import Paging, RejectionFilter, find_rejections
+from ganger.domain.events import GroupAttempted, SchedulerConfigured
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
-from ganger.domain.log.events import GroupAttempted, SchedulerConfigured
-from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.interpreting.describing.rejection_reasons import attempt_reasons
 from ganger.replay.exporting.retention import prune
 from ganger.store.files.archive import export_log

@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 import pytest
 
+from ganger.domain.events import KindListed
 from ganger.domain.kube.kinds import NODE, VOLUME_KINDS
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import KindListed
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.testing.manifests import GPU, group, node, pod

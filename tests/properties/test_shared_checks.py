@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.policy import MILLION, GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from support.comparing.model_checker import CheckedCluster
 from support.objects.memory_clusters import MemoryCluster
 from support.objects.small_clusters import play

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import device_view
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs

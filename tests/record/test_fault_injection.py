@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
+from ganger.domain.events import NotWatched, PodUpdated
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import NotWatched, PodUpdated
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.engine import Store
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import SystemClock

@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain.events import GapCause, NotWatched
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import GapCause, NotWatched
 from ganger.record.arrivals import Scope, WatchBroke
 from ganger.record.gaps import GapTracker
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from ganger.advising.logged_advice import ADVISED
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.kinds import POD
-from ganger.domain.log.events import NotWatched
 from ganger.history.times.moments import Moment
 from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.replay.exporting.retention import prune

@@ -11,11 +11,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from ganger.domain import reducer
 from ganger.domain.errors import Forbidden
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Keep, PodAdded
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state import reducer
+from ganger.domain.events import Keep, PodAdded
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.interpreting.observing import journal

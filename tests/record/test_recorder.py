@@ -10,6 +10,7 @@ import pytest
 
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
+from ganger.domain.events import Event, NotWatched
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
     NAMESPACE,
@@ -20,7 +21,6 @@ from ganger.domain.kube.kinds import (
     RESOURCE_CLAIM,
 )
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, NotWatched
 from ganger.domain.state.snapshots.codec import copy_state, decode_state
 from ganger.history.gaps import gaps_between
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest, is_kind_read

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.events.envelope import canonical_json
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.record.writer import Keep, RecordWriter

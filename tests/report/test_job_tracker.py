@@ -13,11 +13,11 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json, decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json, decode_line
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.gpus.cards import CARD

@@ -16,9 +16,9 @@ from msgspec.structs import replace
 
 from ganger.api.pages.timeline_chart import column_start_times
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import NotWatched, SchedulerConfigured
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import NotWatched, SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.history.timeline import DAY, build_timeline, sample_cluster_at_times, window_from_log_start_to_now
 from ganger.questions.observing import open_saved_or_running_cluster
 from ganger.questions.settings import ObservedCluster

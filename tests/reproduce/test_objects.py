@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ganger.domain.log.observed_events import ClusterObserved
+from ganger.domain.events.observed_events import ClusterObserved
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.questions.observing import open_saved_or_running_cluster
 from ganger.questions.settings import ObservedCluster

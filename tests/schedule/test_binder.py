@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.log.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
+from ganger.domain.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
 from ganger.schedule.api_requests import no_response_placeholder
 from ganger.schedule.binder import POSITION_ANNOTATION
 from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsFailed

@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from ganger.domain.log.events import NotUnderstood, PodEvicted
+from ganger.domain.events import NotUnderstood, PodEvicted
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.api_requests import no_response_placeholder
 from ganger.store.log import EventLog

@@ -9,10 +9,10 @@ from itertools import count
 import pytest
 import yaml
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube import kinds
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE

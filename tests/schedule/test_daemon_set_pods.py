@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.cli.main import run
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.interpreting.observing.observer import Observation
 from ganger.replay.exporting.redact import redact_log

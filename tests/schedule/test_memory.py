@@ -10,11 +10,12 @@ from weakref import WeakSet
 import pytest
 
 from ganger.api.monitoring.job_metrics import JobMetrics
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
-from ganger.domain.state import queue, stored_manifests
+from ganger.domain.queue import queue
+from ganger.domain.state import stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.gpu import policy_state
 from ganger.domain.state.state import State

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.schedule import outdated_statuses

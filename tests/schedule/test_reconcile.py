@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain.events import PodEvicted, VerdictObserved
 from ganger.domain.kube.messages import PREEMPTED, victim_disruption_text
-from ganger.domain.log.events import PodEvicted, VerdictObserved
 from ganger.record.handover import SchedulerRole, role_change_events
 from ganger.record.writer import RecordWriter
 from ganger.schedule.reconcile import BatchReconciler

@@ -7,9 +7,9 @@ import pytest
 
 from ganger.api.monitoring.metrics_port import recorder_readiness_problems
 from ganger.domain.errors import Forbidden
+from ganger.domain.events import KindListed, SchedulerConfigured
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.events import KindListed, SchedulerConfigured
 from ganger.record.writer import RecordWriter
 from ganger.schedule.leading import RENEW_DEADLINE_S, LeaderCandidate
 from ganger.schedule.name_lease import NameTaken

@@ -6,15 +6,15 @@ import pytest
 
 from ganger.api.monitoring.metrics import Metrics
 from ganger.cli.text.why import render_why
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.reducer import fold
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.lookup.partial_names import find_by_partial_name

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.log.events import KindListed, NotWatched, PodAdded, PodAssumed
+from ganger.domain.events import KindListed, NotWatched, PodAdded, PodAssumed
 from ganger.testing.manifests import node, pod
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.real_cluster.at_rest import open_log

@@ -10,10 +10,8 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
-from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
-from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import (
+from ganger.domain.cycle import decide
+from ganger.domain.events import (
     BindingCompleted,
     BindingFailed,
     HoldPaused,
@@ -23,7 +21,9 @@ from ganger.domain.log.events import (
     PreemptionPaused,
     SchedulerConfigured,
 )
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.volumes.topology import ZONE
 from ganger.interpreting.describing.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED

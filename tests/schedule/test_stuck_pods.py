@@ -1,8 +1,8 @@
 """A kubelet's last delete does not make a Pod stuck."""
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.schedule.scheduler import REMOVED_WITHIN_US, StuckPods
 from support.objects.build import VIRTUAL_START_US

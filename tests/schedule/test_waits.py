@@ -5,9 +5,9 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.interpreting.describing.contention import entity_wait_start_time
 from tests.schedule.test_gang_terms import Gang, each_way

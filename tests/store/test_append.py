@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from ganger.domain.errors import PositionConflict
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.append import EventBatch
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch

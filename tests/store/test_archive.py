@@ -15,8 +15,8 @@ import zstandard
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.log.envelope import Draft
-from ganger.domain.log.hash_chain import GENESIS
+from ganger.domain.events.envelope import Draft
+from ganger.domain.events.hash_chain import GENESIS
 from ganger.store.errors import BadArchive, StoreError, StreamNotEmpty
 from ganger.store.files.archive import export_log, read_archive
 from ganger.store.files.compression import open_archive

@@ -13,7 +13,7 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.log.envelope import Draft
+from ganger.domain.events.envelope import Draft
 from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import StoredEvent

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.errors import PositionConflict
-from ganger.domain.log.envelope import Draft
+from ganger.domain.events.envelope import Draft
 from ganger.store.append import EventBatch
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.errors import CommitConflict, StoreError

@@ -60,7 +60,7 @@ def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None
 def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: EventLog) -> None:
     code = (
         "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"
-        "from ganger.domain.log.envelope import Draft;"
+        "from ganger.domain.events.envelope import Draft;"
         "log = EventLog(open_store(sys.argv[1], create=False), sys.argv[2]);"
         "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
     )

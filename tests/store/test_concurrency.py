@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from ganger.domain.errors import PositionConflict
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.events.envelope import decode_line
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked

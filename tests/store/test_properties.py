@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.errors import GangerError
-from ganger.domain.log.envelope import Draft, decode_line
+from ganger.domain.events.envelope import Draft, decode_line
 from ganger.store.append import EventBatch
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from sqlalchemy import Table, delete, event, func, select, update
 
 from ganger.domain.errors import CorruptLog, Expired
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.events.envelope import decode_line
 from ganger.store import tables
 from ganger.store.beginnings import LogStart, StateLine
 from ganger.store.chain import LogHead, StoredEvent

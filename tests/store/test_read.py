@@ -8,7 +8,7 @@ import pytest
 from sqlalchemy import event as sa_event
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.hash_chain import GENESIS
+from ganger.domain.events.hash_chain import GENESIS
 from ganger.store import tables
 from ganger.store.catalog import stream_names
 from ganger.store.chain import EMPTY_HEAD

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from ganger.domain.errors import PositionConflict
-from ganger.domain.log.events import VERSIONS
+from ganger.domain.events import VERSIONS
 from ganger.domain.state.snapshots.codec import READABLE_FORMATS
 from ganger.interpreting.workloads.needed_kinds import DECLARED
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind

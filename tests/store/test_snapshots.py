@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from sqlalchemy import select, update
 
-from ganger.domain.log.hash_chain import GENESIS
+from ganger.domain.events.hash_chain import GENESIS
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from sqlalchemy import select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import OBSERVER, Draft, encode_line
+from ganger.domain.events.envelope import OBSERVER, Draft, encode_line
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.store.retention.stored_lines import DICTIONARY, decompress_line

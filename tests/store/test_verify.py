@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from sqlalchemy import Connection, delete, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.hash_chain import chained_hash
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.hash_chain import chained_hash
 from ganger.store.log import EventLog
 from ganger.store.repair import verify_and_update_mark
 from ganger.store.tables import events, objects, streams, subjects

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.history.kube_events import EVENT_TTL_US, events_about_pod, recent_events
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine

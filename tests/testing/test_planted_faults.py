@@ -15,11 +15,11 @@ from hypothesis.strategies import data, just
 from msgspec.structs import replace
 
 from examples.any_order import SETTINGS
+from ganger.domain import events as ev
+from ganger.domain import reducer
 from ganger.domain.errors import GangerError
-from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.installed import install
-from ganger.domain.state import reducer
-from ganger.domain.state.queue import Queue
+from ganger.domain.queue.queue import Queue
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import ArchivedLog, StoredLog, replay

@@ -9,7 +9,7 @@ from hypothesis import Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from examples.any_order import SETTINGS
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.testing.__main__ import main
 from ganger.testing.failures import FOLDER_VARIABLE, DifferenceFound
 from ganger.testing.machine import ClusterMachine

@@ -1,7 +1,7 @@
 import pytest
 
+from ganger.domain.events import KindListed
 from ganger.domain.kube.kinds import NODE, VOLUME_KINDS
-from ganger.domain.log.events import KindListed
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from support.running.observed import added, observed

@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain.events import KindListed
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, PRIORITY_CLASS
-from ganger.domain.log.events import KindListed
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.whatif.whatif import whatif

@@ -8,9 +8,9 @@ import pytest
 from sqlalchemy import update
 
 from ganger.domain.errors import CorruptLog, Expired, Invalid, NotFound
+from ganger.domain.events import PodBound
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.kube.times import SECOND, rfc3339_micro
-from ganger.domain.log.events import PodBound
 from ganger.history.times.moments import Moment, resolve_moment
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store

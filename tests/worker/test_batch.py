@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.errors import Invalid, NotFound, Refused
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log import events as ev
 from ganger.worker.batch import Batch
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.memory_clusters import MemoryCluster

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.store.engine import Store

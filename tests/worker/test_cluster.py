@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.errors import (
     AlreadyExists,
     CorruptLog,
@@ -18,10 +19,9 @@ from ganger.domain.errors import (
     NotFound,
     PositionConflict,
 )
+from ganger.domain.events.envelope import decode_line
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.admit import update

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.errors import Invalid
+from ganger.domain.events import GroupAttempted, SchedulerConfigured
 from ganger.domain.kube.profile import Profile
-from ganger.domain.log.events import GroupAttempted, SchedulerConfigured
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.replay.replay import replay
 from ganger.store.engine import Store

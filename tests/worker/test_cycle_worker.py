@@ -8,15 +8,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.queue.queue import Lane
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.queue import Lane
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog, replay

@@ -10,9 +10,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.errors import Unfoldable
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.log import events as ev
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull, StoreUnavailable

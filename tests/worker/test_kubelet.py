@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log import events as ev
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing.manifests import priority_class
 from ganger.worker.kubelet import Kubelet

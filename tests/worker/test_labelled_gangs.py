@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.stored_manifests import RUN_SECONDS

@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain.cycle import decide_for
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.cycle import decide_for
 from ganger.testing import memory_cluster, memory_log
 from ganger.testing.manifests import node, pod
 from ganger.testing.memory_cluster import MemoryCluster

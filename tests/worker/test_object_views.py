@@ -1,7 +1,7 @@
 """Objects as Kubernetes shows them. Source: kube-apiserver 1.37."""
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.worker.object_views import as_api_object, record_of, records_of
 from support.objects.build import group, node, pod
 from support.objects.memory_clusters import MemoryCluster

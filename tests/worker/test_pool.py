@@ -14,8 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events.envelope import Draft
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import Draft
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.append import Appended
 from ganger.store.engine import Store, open_store

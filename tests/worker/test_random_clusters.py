@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.simulate.scenarios import (
     normalize_message,
     read_scenario,

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from ganger.domain.errors import AlreadyExists, Conflict
+from ganger.domain.events.envelope import decode_line
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.log.envelope import decode_line
 from ganger.interpreting.admission.admit import update
 from ganger.store.append import EventBatch
 from ganger.store.engine import Store

@@ -8,7 +8,7 @@ import pytest
 
 from ganger.api.clusters import Clusters
 from ganger.domain.errors import Expired
-from ganger.domain.log.events import NotWatched
+from ganger.domain.events import NotWatched
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import NotAStore, StaleEpoch, StoreWentBack
 from ganger.store.leases import UNSETTLED, acquire, read_lease_status, release, renew

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.log.events import Event, NodeDeleted
+from ganger.domain.events import Event, NodeDeleted
 from ganger.worker.cluster_copy import SubjectIndex
 
 

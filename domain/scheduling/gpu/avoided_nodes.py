@@ -14,18 +14,18 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
+from ganger.domain.events import BINDING_REFUSED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES, PODS
-from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.queue.queue import Entity
+from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.gpu.policy_state import NodeRefusal
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
 

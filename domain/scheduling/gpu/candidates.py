@@ -13,6 +13,10 @@ from functools import cached_property, partial
 from heapq import heappop, heappush, merge
 from typing import Final, NamedTuple
 
+from ganger.domain.objects import Pod
+from ganger.domain.queue.demand_classes import DemandClass
+from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome
+from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     needs_plugin_devices,
@@ -26,10 +30,6 @@ from ganger.domain.scheduling.gpu.release import releasable_gangs
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import latest_deadline, time_limits_revision
-from ganger.domain.state.demand_classes import DemandClass
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
-from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 _SPARE_ENTRIES: Final = 64

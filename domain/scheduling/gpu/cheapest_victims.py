@@ -21,6 +21,8 @@ from typing import ClassVar
 
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.victim_plan import (
     EvictionCost,
     FreeByRow,
@@ -41,8 +43,6 @@ from ganger.domain.scheduling.policy import (
 from ganger.domain.scheduling.preemption import preemption_candidates_for_pod, units_by_node
 from ganger.domain.scheduling.reprieve import find_victims, remove_victims_from_usage
 from ganger.domain.scheduling.victims import DisruptionUnit
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 
 _MOST_PLACEMENTS = 50_000
 """After trying this many Pods, the search stops moving the preemptor. This bounds the time."""

@@ -12,10 +12,10 @@ from itertools import chain, islice
 from typing import Final, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
+from ganger.domain.queue.demand_classes import DemandClass, Head
+from ganger.domain.queue.queue import Entity
+from ganger.domain.queue.refused_entities import TIMESTAMP, EntityQueue, MinimumDemand
 from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
-from ganger.domain.state.demand_classes import DemandClass, Head
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import TIMESTAMP, EntityQueue, MinimumDemand
 from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]

@@ -19,6 +19,7 @@ from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.gpu.expected_ends import (
     HAS_ROOM,
     NEVER,
@@ -31,7 +32,6 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import PlacedPod, schedule_tree, unassume_placed_pods
 from ganger.domain.scheduling.reprieve import remove_victims_from_usage, restore_victims_to_usage
 from ganger.domain.scheduling.victims import DisruptionUnit, UnitKind
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
 

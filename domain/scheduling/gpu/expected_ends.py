@@ -13,11 +13,11 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import LATEST
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.scheduling.victims import never_preempts, priority_as_victim
 from ganger.domain.state.deadlines import deadline_of, time_limits_revision
 from ganger.domain.state.gpu.pauses import preemption_pause
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 

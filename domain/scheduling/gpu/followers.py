@@ -8,11 +8,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from ganger.domain.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers
-from ganger.domain.state.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.state.state import State
 
 

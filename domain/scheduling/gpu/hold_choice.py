@@ -23,13 +23,16 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.devices.device_objects import DeviceUsage
+from ganger.domain.events import HeldRoom
 from ganger.domain.kube.resources import GPU_DEVICES
-from ganger.domain.log.events import HeldRoom
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources
 from ganger.domain.nodes.topology_counts import relevant_topology_counts
+from ganger.domain.objects import PREEMPT_LOWER, Group, Pod
+from ganger.domain.queue.queue import Entity
+from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu import avoided_nodes
 from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty
@@ -45,9 +48,6 @@ from ganger.domain.scheduling.gpu.reservation import NodeReservation, apply_rese
 from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try, pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
-from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 

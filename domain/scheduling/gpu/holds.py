@@ -45,10 +45,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.events import HoldPaused, NodesHeld
 from ganger.domain.kube.policy import MILLION
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log.events import HoldPaused, NodesHeld
 from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.objects import Pod
+from ganger.domain.queue.demand_classes import DemandClass
+from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.contenders import (
     HoldContenders,
@@ -77,12 +80,9 @@ from ganger.domain.scheduling.gpu.reservation import NodeReservation, Reservatio
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.deadlines import latest_deadline
-from ganger.domain.state.demand_classes import DemandClass
 from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.gpu.pauses import exponential_backoff
 from ganger.domain.state.gpu.policy_state import HeldNodes
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 
 

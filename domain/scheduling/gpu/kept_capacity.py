@@ -34,6 +34,8 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import POD_GROUP, Group, Pod, Vacancy
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     exclude_node_devices,
     exclude_nodes,
@@ -57,8 +59,6 @@ from ganger.domain.state.gpu.job_records import (
 from ganger.domain.state.gpu.policy_state import JobRecord, namespace_of_job
 from ganger.domain.state.gpu.services import bound_and_pending_replicas
 from ganger.domain.state.gpu.vacancies import build_vacancy, follower_vacancies
-from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import (
     controller_of,

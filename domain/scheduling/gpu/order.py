@@ -18,11 +18,11 @@ from operator import itemgetter
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
+from ganger.domain.queue.queue import Entity
+from ganger.domain.queue.refused_entities import NAMESPACE, TIMESTAMP, SortKey
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import NAMESPACE, TIMESTAMP, SortKey
 from ganger.domain.state.state import State
 
 _EXPECTED, _SHORT, _HOLDS, _UNRESERVED = range(4)

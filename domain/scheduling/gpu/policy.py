@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.avoided_nodes import exclude_nodes, last_resort_nodes, node_refusals_of_job
@@ -31,8 +33,6 @@ from ganger.domain.scheduling.policy import (
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

@@ -8,15 +8,15 @@ refilled are its last choice.
 
 from typing import Final
 
+from ganger.domain.events.decision_events import PreemptionAnswer
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.decision_events import PreemptionAnswer
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.policy import PreemptionResult
 from ganger.domain.state.gpu.pauses import exponential_backoff, preemption_pause
 from ganger.domain.state.gpu.policy_state import Pause
 from ganger.domain.state.gpu.stuck_pods import is_being_deleted
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 _FIRST_PAUSE_US: Final = 60 * SECOND

@@ -9,8 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_affinity import term_selects_peer
+from ganger.domain.objects import Group, TopologyDomainRequest
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.state.objects import Group, TopologyDomainRequest
 from ganger.domain.state.state import State
 
 _KUEUE_TOPOLOGY: Final = "Topology.kueue.x-k8s.io"

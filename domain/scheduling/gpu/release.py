@@ -7,8 +7,8 @@ only for a gang of the same or a higher priority. Of gangs that block each other
 from collections.abc import Iterator
 
 from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.objects import Group, Pod
 from ganger.domain.scheduling.victims import DisruptionUnit, whole_group_unit
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
 

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     exclude_node_devices,
     exclude_nodes,
@@ -20,8 +22,6 @@ from ganger.domain.scheduling.gpu.kept_capacity import (
 from ganger.domain.scheduling.gpu.release import times_gangs_become_releasable
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose, apply_reservations
 from ganger.domain.scheduling.nominated_nodes import blocking_preemptors, usage_with_nominated
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

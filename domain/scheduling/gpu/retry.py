@@ -12,7 +12,8 @@ To try every refused entity after every event would be slow. Two shortcuts do no
 
 from collections.abc import Hashable
 
-from ganger.domain.log.events import PreemptionPaused
+from ganger.domain.events import PreemptionPaused
+from ganger.domain.queue.queue import Entity, Lane, LastOutcome
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
 from ganger.domain.scheduling.gpu.candidates import (
@@ -23,7 +24,6 @@ from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.state.gpu.pauses import preemption_pause
-from ganger.domain.state.queue import Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
 
 

@@ -32,12 +32,12 @@ from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.node_columns import AmountArray, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Group, SchedulingSpec
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import PlacedPod
 from ganger.domain.scheduling.placements import candidate_domains
 from ganger.domain.scheduling.victims import DisruptionUnit, budget_allowances, budgets_charged_by_eviction
 from ganger.domain.state.gpu.minimum import irreplaceable_members
-from ganger.domain.state.objects import Group, SchedulingSpec
 from ganger.domain.state.state import State
 
 EvictionTally: TypeAlias = Counter[tuple[str, str]]

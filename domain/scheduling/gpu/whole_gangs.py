@@ -8,9 +8,9 @@ go.
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from ganger.domain.objects import Group, Pod
 from ganger.domain.scheduling.gpu.release import releasable_units_for
 from ganger.domain.scheduling.victims import DisruptionUnit, units_below_priority, whole_group_unit
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
 

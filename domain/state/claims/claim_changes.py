@@ -8,8 +8,10 @@ from typing import Any, Final, NamedTuple, TypeAlias, assert_never
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME,
     PERSISTENT_VOLUME_CLAIM,
@@ -17,9 +19,7 @@ from ganger.domain.kube.kinds import (
     POD_GROUP,
     RESOURCE_CLAIM,
 )
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.objects import StoredObject
+from ganger.domain.objects import StoredObject
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import SELECTED_NODE, with_claim_ref, with_selected_node
 

@@ -6,7 +6,7 @@ from typing import Any
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster
-from ganger.domain.state.queue import Lane, QueueGate
+from ganger.domain.queue.queue import Lane, QueueGate
 from ganger.domain.volumes.facts import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 

@@ -22,7 +22,7 @@ from ganger.domain.devices.resource_claims import DeviceClassFacts
 from ganger.domain.kube.gpu_names import is_gpu, is_gpu_device_class_name
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 
 
 class ClaimedGpus(NamedTuple):

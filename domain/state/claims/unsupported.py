@@ -6,12 +6,12 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.devices.allocations import AllocatedDevice, parse_allocation
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
-from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import resource_claims_of_pod
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds, unread_volume_kinds
 

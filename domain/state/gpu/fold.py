@@ -9,14 +9,14 @@ from typing import Any, Final, TypeAlias
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import FAIR
-from ganger.domain.log import events as ev
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.state.gpu import job_records, node_closures, pauses, refusals, stuck_pods
 from ganger.domain.state.gpu.policy_state import HeldNodes, Setbacks
 from ganger.domain.state.gpu.vacancies import POD_KEY_FIELDS, reduce_with_vacancies, refresh_all_vacancies
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import LastOutcome
 from ganger.domain.state.requeueing import update_single_pod_entity
 from ganger.domain.state.state import State
 

@@ -13,15 +13,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.gpu.policy_state import JobRecord
 from ganger.domain.state.gpu.stuck_pods import is_being_deleted
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, failed_pod_count, operator_job_of, wanted_pod_count
 

@@ -9,10 +9,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import ChangeKind
 from ganger.domain.state.gpu.pauses import exponential_backoff
 from ganger.domain.state.gpu.policy_state import DeviceErrors, namespace_of_job
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import ChangeKind
 from ganger.domain.state.state import State
 
 DEVICE_ERROR: Final = "UnexpectedAdmissionError"

@@ -2,8 +2,10 @@
 
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log import events as ev
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.gpu.job_records import (
     has_entity_started,
     has_run_for_ten_minutes,
@@ -11,8 +13,6 @@ from ganger.domain.state.gpu.job_records import (
     job_subject_of_entity,
 )
 from ganger.domain.state.gpu.policy_state import Pause
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of
 

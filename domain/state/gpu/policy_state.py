@@ -6,10 +6,10 @@ from typing import Any, ClassVar, Final
 
 import msgspec
 
+from ganger.domain.events import HeldRoom
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import HeldRoom
-from ganger.domain.state.objects import Pod, Vacancies, Vacancy
+from ganger.domain.objects import Pod, Vacancies, Vacancy
 
 _CACHES = 12
 

@@ -5,16 +5,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.messages import binding_refused_text
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.conditions import set_failed_binding_condition, was_binding_refused
 from ganger.domain.state.gpu import node_closures
 from ganger.domain.state.gpu.job_records import carried_over_wait, job_subject_of, job_subject_of_entity
 from ganger.domain.state.gpu.policy_state import LONGEST_BACKOFF_US, NodeRefusal, namespace_of_job
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.state import State
 
 _MAX_REFUSALS_BLAMED_ON_NODES: Final = 3

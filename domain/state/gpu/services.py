@@ -8,8 +8,8 @@ service has changed. So the order of the watches does not matter, and a service 
 
 from typing import Final
 
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Pod, Vacancy
+from ganger.domain import events as ev
+from ganger.domain.objects import Pod, Vacancy
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import still_wanted_vacancies
 

@@ -7,11 +7,11 @@ first. So the history shows it, and the rules need no timer for it.
 from collections.abc import Iterator
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import PodStuck
 from ganger.domain.kube.taints import UNREACHABLE_KEY
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log.events import PodStuck
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import ChangeKind
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import ChangeKind
 from ganger.domain.state.state import State
 
 

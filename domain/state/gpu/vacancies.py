@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log import events as ev
+from ganger.domain.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.gpu import services
 from ganger.domain.state.gpu.job_records import (
     is_being_bound,
@@ -23,7 +24,6 @@ from ganger.domain.state.gpu.job_records import (
     job_controller_backoff_us,
     return_window_end,
 )
-from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, operator_job_of, will_replace_lost_pod
 

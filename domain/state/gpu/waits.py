@@ -15,10 +15,10 @@ counts as the present.
 
 from ganger.domain.kube.policy import OLDEST
 from ganger.domain.kube.times import EARLIEST, LATEST
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import Entity, QueueGate
 from ganger.domain.state.gpu.job_records import carried_over_wait, goes_first_in_namespace
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import Entity, QueueGate
 from ganger.domain.state.state import State
 
 _MAX_GPUS = 2**64 - 1

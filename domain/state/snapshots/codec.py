@@ -3,14 +3,9 @@
 import msgspec
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
-from ganger.domain.state.asks import refused_request_of
-from ganger.domain.state.budgets import DisruptionBudget
-from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.daemon_nominations import derive_daemon_nominations
-from ganger.domain.state.gpu.policy_state import HeldNodes, JobRecord, Setbacks
-from ganger.domain.state.objects import (
+from ganger.domain.objects import (
     NodeAbsence,
     NodeRecord,
     PriorityClassFacts,
@@ -19,7 +14,12 @@ from ganger.domain.state.objects import (
     Vacancies,
     Vacancy,
 )
-from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.domain.queue.queue import Entity, LastOutcome
+from ganger.domain.state.asks import refused_request_of
+from ganger.domain.state.budgets import DisruptionBudget
+from ganger.domain.state.claims.claim_index import ClaimIndex
+from ganger.domain.state.daemon_nominations import derive_daemon_nominations
+from ganger.domain.state.gpu.policy_state import HeldNodes, JobRecord, Setbacks
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, SpecColumns
 from ganger.domain.state.state import State

@@ -27,10 +27,10 @@ import numpy as np
 from msgspec.structs import replace
 from numpy.typing import NDArray
 
+from ganger.domain.events import Deletion
 from ganger.domain.kube.uids import PackedUid
-from ganger.domain.log.events import Deletion
 from ganger.domain.nodes.node_columns import Rows
-from ganger.domain.state.objects import (
+from ganger.domain.objects import (
     AlphaOrigin,
     Followers,
     Group,

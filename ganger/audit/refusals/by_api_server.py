@@ -12,12 +12,12 @@ from typing import Any, Final
 import msgspec
 
 from ganger.audit.refusals.standing import Report, StandingRefusals
+from ganger.domain import events as ev
+from ganger.domain.events.unchecked_names import sanitize_name, sanitize_owner_kind
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log import events as ev
-from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.history.history import MAX_PAUSE_US, pod_phase_in

@@ -7,9 +7,9 @@ from typing import Final
 import msgspec
 
 from ganger.audit.refusals.standing import REFUSED, Report, StandingRefusals
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Group
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.logged_rejections import LoggedRejection, decode_verdicts, gang_of_verdict

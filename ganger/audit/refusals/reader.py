@@ -9,9 +9,9 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from ganger.audit.refusals import by_api_server, by_queues
+from ganger.domain.events import ObjectObserved, VerdictObserved
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import ObjectObserved, VerdictObserved
 from ganger.domain.state.state import State
 from ganger.history.history import pod_pending_periods
 from ganger.history.lives import ObjectLife, split_history_by_uid

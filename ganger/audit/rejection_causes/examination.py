@@ -13,10 +13,10 @@ from typing import Final, NamedTuple
 from ganger.audit.rejection_items import RejectionCause
 from ganger.audit.story.past_job import PastCases, as_its_attempt_saw_it
 from ganger.audit.story.steps import key_of_cause
+from ganger.domain import events as ev
 from ganger.domain.kube.phrase import Audience, Phrase, Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.jobs import top_owner_of

@@ -16,9 +16,9 @@ import msgspec
 
 from ganger.audit.reexamination import WaitTurns, pod_likeness
 from ganger.audit.rejection_causes.examination import deletes_gang, ends_wait
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order

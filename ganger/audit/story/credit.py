@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.rivals import Release
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.followed_pods import lives_of_pods
 from ganger.interpreting.findings.changes import Change
 from ganger.store.chain import StoredEvent

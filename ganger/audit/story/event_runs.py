@@ -14,13 +14,13 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
 from ganger.history.history import pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job

@@ -31,11 +31,11 @@ from ganger.audit.story.wait_ends import (
     job_that_unblocked,
     operations_that_ended,
 )
+from ganger.domain import events as ev
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.interpreting.findings.changes import Operation

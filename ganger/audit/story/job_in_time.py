@@ -1,7 +1,7 @@
 """The time of a job's wait, for a chart. It is apart from `excerpt.py`, since only the page loads charts."""
 
+from ganger.domain.events import ObjectGone
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.events import ObjectGone
 from ganger.history.attempts import SCHEDULED, attempts_of
 from ganger.history.excerpt import Excerpt
 from ganger.history.timeline import GangTimeline, TimeWindow, chart_window_around_wait

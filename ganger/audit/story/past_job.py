@@ -13,13 +13,13 @@ from ganger.audit.story.rest_of_tree import lasting_changes_of_tree, root_above,
 from ganger.audit.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
 from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
+from ganger.domain import events as ev
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.reducer import fold
+from ganger.domain.objects import Group, Pod
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt

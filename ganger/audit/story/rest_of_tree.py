@@ -9,11 +9,11 @@ from dataclasses import replace
 from itertools import zip_longest
 
 from ganger.audit.story.event_runs import PAUSE_US, PodChange
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import read_group
 from ganger.history.excerpt import Excerpt
 from ganger.store.chain import StoredEvent

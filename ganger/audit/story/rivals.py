@@ -7,14 +7,14 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.arrivals import LaterArrivals
 from ganger.interpreting.describing.contention import Contention, find_contested_resource

@@ -16,9 +16,9 @@ from itertools import zip_longest
 from typing import Final, NamedTuple, Protocol
 
 from ganger.audit.story.event_runs import PAUSE_US, EventRun, PodChange
+from ganger.domain import events as ev
 from ganger.domain.kube.phrase import refs_in
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.interpreting.findings.codes import Code, Trait, codes_with

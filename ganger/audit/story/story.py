@@ -12,10 +12,10 @@ from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.rivals import Rivals
 from ganger.audit.story.steps import StoryStep
 from ganger.audit.story.summary import summarize_life
+from ganger.domain.events import ObjectObserved
 from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.events import ObjectObserved
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.gaps import damage_notes

@@ -39,8 +39,8 @@ from ganger.cli.text.whatif import (
     summary_line,
     warning_sentences,
 )
+from ganger.domain import events as ev
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log import events as ev
 from ganger.quota.listing import QuotaJob, QuotaQueue
 from ganger.report.summary import summary_sentences
 from ganger.report.totals import Report, ReportGroup

@@ -19,7 +19,7 @@ from ganger.sources.api_server.overrides import NO_OVERRIDES
 
 if TYPE_CHECKING:
     from ganger.cli.recording import RecorderOrScheduler
-    from ganger.domain.log.events import Keep
+    from ganger.domain.events import Keep
     from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster
 

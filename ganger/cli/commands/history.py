@@ -10,7 +10,7 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
-from ganger.domain.log.events import PAYLOADS
+from ganger.domain.events import PAYLOADS
 from ganger.history.history import EntryPage, HistoryEntry
 from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.notes import print_note

@@ -24,7 +24,7 @@ from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import STDIO_PATH, ObservedCluster, Settings
 
 if TYPE_CHECKING:
-    from ganger.domain.log.events import SchedulerConfigured
+    from ganger.domain.events import SchedulerConfigured
     from ganger.plan.goal import WaitGoal
     from ganger.plan.load import Load
     from ganger.plan.plan import CapacityPlan, RunName, UnchangedCluster

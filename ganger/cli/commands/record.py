@@ -10,7 +10,7 @@ from ganger.cli.options import pass_settings
 from ganger.questions.settings import Settings
 
 if TYPE_CHECKING:
-    from ganger.domain.log.events import Keep
+    from ganger.domain.events import Keep
     from ganger.record.restarting_recorder import RestartingRecorder
     from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster

@@ -8,7 +8,7 @@ from ganger.cli.console import escape_to_one_line
 from ganger.cli.options import pass_settings
 from ganger.cli.stop_signals import Shutdown
 from ganger.domain.errors import PluginError
-from ganger.domain.log.events import Event, GroupAttempted, PodAssumed, PodBound
+from ganger.domain.events import Event, GroupAttempted, PodAssumed, PodBound
 from ganger.domain.state.state import State
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_logs_as_notes, print_note

@@ -13,7 +13,7 @@ from ganger.questions.errors import CannotDo
 from ganger.questions.settings import Settings
 
 if TYPE_CHECKING:
-    from ganger.domain.log.events import Keep, SchedulerConfigured
+    from ganger.domain.events import Keep, SchedulerConfigured
     from ganger.schedule.scheduler import Replica
     from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster

@@ -13,7 +13,7 @@ from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import Settings
 
 if TYPE_CHECKING:
-    from ganger.domain.log.events import SchedulerConfigured
+    from ganger.domain.events import SchedulerConfigured
 
 
 @click.command()

@@ -8,11 +8,11 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from ganger.cli.source.client import Client, Query, history_path
+from ganger.domain.events import Event
+from ganger.domain.events.envelope import OBSERVER, decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import HIDDEN
-from ganger.domain.log.envelope import OBSERVER, decode_line
-from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.history import EntryPage, to_history_entries
 from ganger.questions.history_question import LARGEST_PAGE, HistoryQuestion, take_page
 from ganger.store.chain import StoredEvent

@@ -8,6 +8,7 @@ from ganger.cli.source.client import Client, ObjectListResponse, kube_api_path
 from ganger.cli.source.objects import ApiObject, RequestResult
 from ganger.cli.source.remote_history import fetch_entry_page
 from ganger.cli.source.remote_names import resolve_name_on_server
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.phrase import Ref
@@ -15,7 +16,6 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.quantities import to_milli, to_whole_units
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.history.history import EntryPage
 from ganger.questions.history_question import HistoryQuestion

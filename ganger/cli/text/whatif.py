@@ -15,7 +15,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP
+from ganger.domain.objects import COMPOSITE, POD_GROUP
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.whatif.affected_jobs import (
     JobDifference,

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING
 
+from ganger.domain.events import PodDeleted, PodGroupDeleted
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
-from ganger.domain.log.events import PodDeleted, PodGroupDeleted
 from ganger.domain.state.state import State
 from ganger.history.lookup.find import AmbiguousName, format_job_list
 from ganger.store.chain import StoredEvent

@@ -6,11 +6,11 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.json import decode
 
+from ganger.domain.events import Event, ObjectGone, ObjectObserved, PodAdded, PodDeleted
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, ObjectGone, ObjectObserved, PodAdded, PodDeleted
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.history.followed_pods import decode_in_order, stages_after
 from ganger.history.lives import descendant_group_events

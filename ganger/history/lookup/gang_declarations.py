@@ -11,9 +11,9 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.json import decode
 
+from ganger.domain.events import ObjectGone, ObjectObserved, subject_of_read_object
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import ObjectGone, ObjectObserved, subject_of_read_object
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.declared_gangs import declared_gang_names
 from ganger.interpreting.workloads.jobs.owners import VOLCANO_JOB, OwnerMetadata

@@ -1,7 +1,7 @@
 """Lists the jobs of a State, and finds the job that owns a Pod or a group."""
 
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup

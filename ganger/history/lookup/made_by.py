@@ -5,7 +5,7 @@ from difflib import get_close_matches
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, kind_named
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
 from ganger.history.lookup.find import (

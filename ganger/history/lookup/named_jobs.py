@@ -13,7 +13,7 @@ from ganger.advising.unread_kinds import describe_missing_rbac_rule, doubting_no
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.lookup.deleted import MAX_DELETED
 from ganger.history.lookup.find import (

@@ -9,8 +9,8 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import OWN_PLUGIN
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import OWN_PLUGIN
 from ganger.domain.state.state import State
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
 from ganger.history.lookup.find import (

@@ -5,6 +5,8 @@ from itertools import islice
 from typing import Final, Literal, NamedTuple
 
 from ganger.domain.errors import NotFound
+from ganger.domain.events import PodAdded
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import (
     COMPOSITE_POD_GROUP,
     KINDS,
@@ -16,8 +18,6 @@ from ganger.domain.kube.kinds import (
     kind_named,
 )
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import PodAdded
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.history.lookup.find import FoundObject, ancestor_group_subjects
 from ganger.history.lookup.made_by import find_by_partial_owner_name, is_workload_kind

@@ -6,9 +6,9 @@ Typed ages such as `2h` count from `clock_time`. Writers and the metrics use the
 
 from typing import Final
 
+from ganger.domain.events import CLUSTER, NotWatched
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import CLUSTER, NotWatched
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.log import EventLog
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.clocks import SystemClock

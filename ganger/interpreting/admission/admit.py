@@ -17,7 +17,7 @@ from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import POD, Kind, kind_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.state.objects import TERMINAL_PHASES, PriorityClassFacts
+from ganger.domain.objects import TERMINAL_PHASES, PriorityClassFacts
 from ganger.domain.state.stored_manifests import RUN_SECONDS, is_valid_run_seconds
 from ganger.interpreting.admission import groups
 from ganger.interpreting.admission.api_types import meta

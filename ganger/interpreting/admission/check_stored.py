@@ -8,8 +8,8 @@ from typing import Annotated, Any
 import msgspec
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD, POD_GROUP, VOLUME_KINDS, Kind, kind_of
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import FOLLOWERS, MAX_FOLLOWERS
 from ganger.interpreting.admission.api_types.meta import Object
 from ganger.interpreting.admission.api_types.structs import decode

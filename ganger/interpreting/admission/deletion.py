@@ -19,7 +19,7 @@ from ganger.domain.kube.kinds import (
     not_found_error,
 )
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.admission.admit import AdmissionView
 from ganger.interpreting.admission.faults import forbidden_error
 from ganger.interpreting.admission.groups import PROTECTION_FINALIZER

@@ -17,8 +17,8 @@ import msgspec
 import yaml
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events.envelope import is_utf8_encodable
 from ganger.domain.kube.encodings import as_utf8
-from ganger.domain.log.envelope import is_utf8_encodable
 from ganger.interpreting.admission.nesting import MAX_DEPTH, is_too_deep
 
 MAX_JSON_VALUES: Final = 10_000_000

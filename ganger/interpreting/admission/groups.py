@@ -10,7 +10,7 @@ from typing import Any
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.domain.objects import PREEMPT_LOWER
 from ganger.interpreting.admission import faults, names
 from ganger.interpreting.admission.api_types import meta
 from ganger.interpreting.admission.api_types.scheduling import (

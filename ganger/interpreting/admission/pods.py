@@ -10,7 +10,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.alpha_groups import WorkloadRef
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.domain.objects import PREEMPT_LOWER
 from ganger.interpreting.admission import faults, names, resources
 from ganger.interpreting.admission.affinity import affinity_faults, topology_spread_faults
 from ganger.interpreting.admission.api_types import meta

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from ganger.domain.kube.kinds import POD, Kind
-from ganger.domain.state.objects import PREEMPT_LOWER, PriorityClassFacts
+from ganger.domain.objects import PREEMPT_LOWER, PriorityClassFacts
 from ganger.interpreting.admission.faults import forbidden_error
 
 HIGHEST_USER_DEFINABLE = 1_000_000_000

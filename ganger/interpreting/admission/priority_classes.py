@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import PRIORITY_CLASS
-from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.domain.objects import PREEMPT_LOWER
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.api_types import meta
 from ganger.interpreting.admission.api_types.scheduling import PriorityClass

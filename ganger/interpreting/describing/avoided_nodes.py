@@ -2,10 +2,12 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from ganger.domain.events import BINDING_REFUSED
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     exclude_node_devices,
     exclude_nodes,
@@ -14,8 +16,6 @@ from ganger.domain.scheduling.gpu.avoided_nodes import (
 )
 from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 IS_AVOIDED = "is avoided, because it has refused Pods"

@@ -6,9 +6,9 @@ from typing import NamedTuple
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.nodes.eligibility import fits_if_empty
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.asks import refused_request_of
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

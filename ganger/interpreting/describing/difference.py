@@ -13,7 +13,7 @@ from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.taints import format_taint
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import compress_names
-from ganger.domain.state.objects import (
+from ganger.domain.objects import (
     COMPOSITE,
     POD_GROUP,
     Group,

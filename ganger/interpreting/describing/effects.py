@@ -13,13 +13,13 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.log import events as ev
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
+from ganger.domain.queue.queue import Entity, Lane, LastOutcome, QueueGate
 from ganger.domain.state.gating import is_quorum_gate
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.pre_bind import assumed_pods
-from ganger.domain.state.queue import Entity, Lane, LastOutcome, QueueGate
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import format_subject
 

@@ -6,13 +6,13 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.devices.allocations import parse_allocation
+from ganger.domain.events import GapCause, GroupAttempted, GroupFinding, NotWatched
 from ganger.domain.kube.messages import PREEMPTED, scheduler_in_disruption_text
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.log import events as ev
-from ganger.domain.log.events import GapCause, GroupAttempted, GroupFinding, NotWatched
 from ganger.domain.state.stored_manifests import read_group, read_node, read_status
 from ganger.interpreting.describing.change_words import describe_fields
 from ganger.interpreting.describing.claim_bindings import claim_binding_status_fields

@@ -12,15 +12,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.kube.messages import (
-    GATED_MESSAGE,
-    RELEASED_MESSAGE,
-    pod_assigned_text,
-    pod_skipped_text,
-    preempted_by_text,
-)
-from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Added,
     BindingFailed,
     ClaimChange,
@@ -42,6 +34,14 @@ from ganger.domain.log.events import (
     Updated,
     VerdictObserved,
 )
+from ganger.domain.kube.messages import (
+    GATED_MESSAGE,
+    RELEASED_MESSAGE,
+    pod_assigned_text,
+    pod_skipped_text,
+    preempted_by_text,
+)
+from ganger.domain.kube.times import SECOND
 from ganger.domain.state.conditions import SCHEDULER_ERROR, pod_condition_messages
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SpecCache, read_pod

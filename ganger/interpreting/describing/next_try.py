@@ -10,13 +10,13 @@ from ganger.domain.kube.phrase import Phrase, RefList
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, format_pod_names
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
+from ganger.domain.queue.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.order import namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.scheduling.policy import Order
 from ganger.domain.state.gpu.minimum import TASK_LABEL, is_below_task_minimum
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
-from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import EntityAhead, QueuePlace
 from ganger.interpreting.describing.queue_listing import (

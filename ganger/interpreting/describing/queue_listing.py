@@ -10,10 +10,10 @@ from msgspec import UNSET, UnsetType
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.asks import refused_request_of
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import assumed_pods, find_binding_blocker
-from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.contention import entity_wait_start_time
 

@@ -9,8 +9,8 @@ import re
 from collections.abc import Hashable, Iterable, Iterator
 from typing import Final
 
+from ganger.domain.events import Advised, GroupAttempted, ShapeFinding
 from ganger.domain.kube.messages import NEEDED_MEMBER, NO_NODES, NO_PLACEMENTS, UNSCHEDULABLE
-from ganger.domain.log.events import Advised, GroupAttempted, ShapeFinding
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.node_name import NodeName
 from ganger.domain.nodes.plugins.node_unschedulable import NodeUnschedulable

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Callable
 
+from ganger.domain import events as ev
 from ganger.domain.kube.messages import futile_preemption_text, preemption_paused_text
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log import events as ev
 
 
 def describe_rejection_or_pause(setback: ev.Setback) -> str:

@@ -7,6 +7,8 @@ from ganger.domain.errors import PluginError
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
+from ganger.domain.objects import POD_GROUP, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
@@ -19,8 +21,6 @@ from ganger.domain.scheduling.group_tree import (
 )
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
-from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from itertools import accumulate
 
-from ganger.domain.log.envelope import USER, Writers, item_step, path_step
-from ganger.domain.log.events import Event, ObjectObserved
+from ganger.domain.events import Event, ObjectObserved
+from ganger.domain.events.envelope import USER, Writers, item_step, path_step
 from ganger.interpreting.findings.changes import DELETION_MARK, FieldChange, FieldPath, ListItem
 from ganger.interpreting.workloads.kind_traits import traits_of
 

@@ -20,8 +20,8 @@ from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.kube.gpu_names import HAMI_RESOURCES, HAMI_SCHEDULER, is_gpu
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import Amount
+from ganger.domain.objects import Pod, SchedulingSpec
 from ganger.domain.state.claims.gpu_claims import gpu_device_classes
-from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.interpreting.creation.defaults import with_pod_defaults

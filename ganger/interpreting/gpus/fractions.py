@@ -16,7 +16,7 @@ import msgspec
 from ganger.domain.kube.gpu_names import HAMI_RESOURCES
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.taints import parse_int64
-from ganger.domain.state.objects import Pod, SchedulingSpec
+from ganger.domain.objects import Pod, SchedulingSpec
 from ganger.interpreting.gpus.cards import CARD, NVIDIA_GPU, Cards, Share
 
 FRACTION, MEMORY, DEVICES = ANNOTATIONS = ("gpu-fraction", "gpu-memory", "gpu-fraction-num-devices")

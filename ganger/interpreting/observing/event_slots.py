@@ -5,8 +5,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import ObjectGone, ObjectObserved
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.workloads.read_kinds import other_schedulers

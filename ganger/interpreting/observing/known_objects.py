@@ -5,12 +5,12 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.kinds import (
-    Kind,
-)
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     PAYLOADS,
     Payload,
+)
+from ganger.domain.kube.kinds import (
+    Kind,
 )
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
 from ganger.interpreting.observing.journal import Journal

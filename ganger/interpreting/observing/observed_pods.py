@@ -10,12 +10,12 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import PodTimes
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import parse_amounts, to_quantity
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import PodTimes
-from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
+from ganger.domain.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import parse_pod_template_spec, without_own_node
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
 from ganger.interpreting.admission.names import subdomain_errors

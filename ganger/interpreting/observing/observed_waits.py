@@ -9,10 +9,10 @@ is too late only delays a hold. A time that is too early would take nodes from o
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from ganger.domain.events import Wait
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.log.events import Wait
-from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
+from ganger.domain.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.workloads.gang_systems.adapter import ForeignGang
 from ganger.interpreting.workloads.gang_systems.kueue import Kueue

@@ -15,11 +15,11 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import ObjectGone, ObjectObserved, Payload, kind_of
+from ganger.domain.events.envelope import Writers, item_step, path_step
+from ganger.domain.events.object_events import Added, Deleted, Updated
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.log.envelope import Writers, item_step, path_step
-from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, kind_of
-from ganger.domain.log.object_events import Added, Deleted, Updated
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
 from ganger.interpreting.workloads.kind_traits import traits_of
 from ganger.interpreting.workloads.needed_kinds import EVENTS

@@ -19,18 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import (
-    NODE,
-    PERSISTENT_VOLUME_CLAIM,
-    POD,
-    POD_GROUP,
-    PRIORITY_CLASS,
-    RESOURCE_SLICE,
-    WORKLOAD,
-    Kind,
-)
-from ganger.domain.log.envelope import Writers, canonical_json
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Keep,
     NotUnderstood,
     Payload,
@@ -43,8 +32,19 @@ from ganger.domain.log.events import (
     VerdictObserved,
     Wait,
 )
-from ganger.domain.log.observed_events import UnreadableKind
-from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
+from ganger.domain.events.envelope import Writers, canonical_json
+from ganger.domain.events.observed_events import UnreadableKind
+from ganger.domain.kube.kinds import (
+    NODE,
+    PERSISTENT_VOLUME_CLAIM,
+    POD,
+    POD_GROUP,
+    PRIORITY_CLASS,
+    RESOURCE_SLICE,
+    WORKLOAD,
+    Kind,
+)
+from ganger.domain.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES
 from ganger.interpreting.observing.event_slots import is_worth_storing
 from ganger.interpreting.observing.gangs.observed_gangs import ObservedGang, ObservedGangs

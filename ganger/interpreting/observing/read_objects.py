@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.domain.events import ObjectGone, ObjectObserved
 from ganger.interpreting.observing.event_slots import EventSlots
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.observing.lasting_conditions import LastingConditions

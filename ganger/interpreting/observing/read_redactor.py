@@ -12,9 +12,9 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.events import ObjectGone, ObjectObserved, Payload, VerdictObserved
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import EVENT
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, VerdictObserved
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
 from ganger.domain.state.wanted_pods import SUMMARY

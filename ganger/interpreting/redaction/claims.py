@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_claims import (
     DELETE_PROTECTION,
@@ -20,7 +21,6 @@ from ganger.domain.devices.resource_claims import (
 from ganger.domain.kube.gpu_names import is_gpu_device_class_name
 from ganger.domain.kube.kinds import DEVICE_CLASS
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
-from ganger.domain.log import events as ev
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, NO_PROVISIONER, SELECTED_NODE
 from ganger.domain.volumes.topology import ZONE_KEYS
 

@@ -12,13 +12,13 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
+from ganger.domain.reducer import fold
 from ganger.domain.state.read_objects import ReadObject
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 

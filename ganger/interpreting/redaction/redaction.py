@@ -12,17 +12,17 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.observed_events import UnreadableKind
+from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, VERSION_ANNOTATION
 from ganger.domain.kube.gpu_names import HAMI_SCHEDULER
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, NODE, POD
 from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.observed_events import UnreadableKind
-from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, POD_NAME_LABELS, TASK_LABEL
 from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM_ANNOTATION
 from ganger.domain.volumes.facts import parse_pod_volumes

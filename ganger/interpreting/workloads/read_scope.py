@@ -6,10 +6,10 @@ Answers depend only on the value `ReadScope`. The sentences in `lacks` are for p
 from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Final
 
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.kinds import CLAIM_KINDS, NAMESPACE, NODE, POD, PRIORITY_CLASS, Kind
 from ganger.domain.kube.wording import plural
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
-from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.state.state import State
 from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
 

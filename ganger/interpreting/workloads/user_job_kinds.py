@@ -6,9 +6,9 @@ from typing import Any
 import msgspec
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import ObjectGone, ObjectObserved
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND, JobKind, read_job_kind
 from ganger.interpreting.workloads.jobs.readers.declared import JobKindReader

@@ -8,8 +8,8 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict, replace
 
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.taints import parse_int64
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection

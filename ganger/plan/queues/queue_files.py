@@ -13,8 +13,8 @@ import yaml
 from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.log.envelope import canonical_json
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.api_types.go_types import to_plain_json
 from ganger.interpreting.admission.documents import Document, read_documents

@@ -10,9 +10,7 @@ from itertools import chain
 from typing import Final, assert_never
 
 from ganger.advising.scheduler_verdicts import is_vague_verdict
-from ganger.domain.kube.kinds import KINDS
-from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     CLUSTER,
     Added,
     BindingCompleted,
@@ -36,8 +34,10 @@ from ganger.domain.log.events import (
     Updated,
     VerdictObserved,
 )
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.events.envelope import Envelope, decode_line
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.kube.kinds import KINDS
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of

@@ -12,9 +12,9 @@ from typing import Final
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.events.envelope import decode_line
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import READABLE_FORMATS, SNAPSHOT_FORMAT, decode_state
 from ganger.domain.state.state import State
 from ganger.replay.exporting.log_window import (

@@ -14,10 +14,7 @@ from typing import assert_never
 from msgspec import UNSET
 
 from ganger.domain.errors import CorruptLog, Refused
-from ganger.domain.kube.kinds import KINDS
-from ganger.domain.kube.times import LATEST
-from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Added,
     BindingFailed,
     ClaimChange,
@@ -40,9 +37,12 @@ from ganger.domain.log.events import (
     kind_of,
     subjects_of_event,
 )
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import PodStage
-from ganger.domain.state.reducer import fold
+from ganger.domain.events.envelope import Envelope, decode_line
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.times import LATEST
+from ganger.domain.objects import PodStage
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import require_attempt_payload

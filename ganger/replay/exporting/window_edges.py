@@ -7,8 +7,8 @@ People copy the position or the time of a rejection into `--since` and `--until`
 from collections.abc import Iterator
 from typing import Final
 
+from ganger.domain.events import Advised, GroupAttempted, VerdictObserved
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Advised, GroupAttempted, VerdictObserved
 from ganger.history.history import decode_attempt_or_advice
 from ganger.history.times.moments import resolve_moment
 from ganger.replay.exporting.log_window import batch_boundary_before

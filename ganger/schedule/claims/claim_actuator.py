@@ -14,12 +14,12 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_claims import parse_resource_claim
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Pod, PodStage, StoredObject
+from ganger.domain.objects import Pod, PodStage, StoredObject
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, find_binding_blocker
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json

@@ -14,8 +14,8 @@ from ganger.domain.nodes.plugins.claims.extended_resources import (
     existing_extended_claims,
     extended_claim_manifest,
 )
+from ganger.domain.objects import Pod
 from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim_message
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
 

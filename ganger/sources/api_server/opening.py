@@ -12,10 +12,10 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.events import KindListed
+from ganger.domain.events.observed_events import ReadScope
 from ganger.domain.kube.kinds import NODE, POD, Kind, find_kind
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.log.events import KindListed
-from ganger.domain.log.observed_events import ReadScope
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind, adapter_for_scheduler
 from ganger.interpreting.workloads.jobs.job_kind import JobKind

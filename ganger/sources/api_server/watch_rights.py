@@ -5,8 +5,8 @@ from contextlib import closing
 from http import HTTPStatus
 from typing import NamedTuple
 
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.kube.kinds import POD, Kind
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.interpreting.workloads.needed_kinds import needed_api_groups, needed_kinds, optional_resources
 from ganger.interpreting.workloads.read_scope import describe_forbidden_kinds, scope_of_rights

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Raw
 
 from ganger.domain.kube.kinds import POD
-from ganger.domain.state.objects import DISRUPTION_TARGET
+from ganger.domain.objects import DISRUPTION_TARGET
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Change, Observation
 from ganger.interpreting.workloads.trimming.trimmed_objects import (
     NULL,

@@ -19,10 +19,10 @@ from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
+from ganger.domain.events.envelope import Writers, path_step
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, KINDS
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.envelope import Writers, path_step
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.observing.event_slots import is_worth_storing, may_be_worth_storing
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
 from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS

@@ -8,9 +8,9 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
+from ganger.domain.events.observed_events import ReadScope, UnreadableKind
 from ganger.domain.kube.kinds import NODE, PERSISTENT_VOLUME_CLAIM, POD, Kind
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.observed_events import ReadScope, UnreadableKind
 from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.interpreting.observing.event_slots import may_be_worth_storing
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation

@@ -6,8 +6,8 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.events.observed_events import FULL_SCOPE
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
-from ganger.domain.log.observed_events import FULL_SCOPE
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES
 from ganger.interpreting.workloads.needed_kinds import kind_read_order
 from ganger.interpreting.workloads.trimming.trimmed_objects import Source

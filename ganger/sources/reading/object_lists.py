@@ -8,9 +8,9 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import KindListed
+from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
-from ganger.domain.log.events import KindListed
-from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.state.labelled_manifests import groups_implied_by_pods
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.observing.observer import Observation

@@ -9,9 +9,9 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import BadRequest, GangerError
+from ganger.domain.events import KindListed
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.events import KindListed
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.interpreting.workloads.needed_kinds import is_needed_kind

@@ -9,11 +9,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.events import ClusterObserved, NotUnderstood, Payload
+from ganger.domain.events.envelope import Writers
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.envelope import Writers
-from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.observed_writers import find_writers
 from ganger.interpreting.observing.observer import Observer

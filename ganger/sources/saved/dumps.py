@@ -8,10 +8,10 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import KindListed
+from ganger.domain.events.observed_events import ReadScope
 from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, POD, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.events import KindListed
-from ganger.domain.log.observed_events import ReadScope
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.read_kinds.field_selection import as_json
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, cast
 
 from ganger.domain.errors import BadRequest, GangerError
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope, UnreadableKind
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope, UnreadableKind
 from ganger.interpreting.workloads.jobs.owners import normalize_kind
 from ganger.interpreting.workloads.jobs.registry import READERS
 from ganger.interpreting.workloads.needed_kinds import BUILT_IN

@@ -2,7 +2,7 @@
 
 from copy import copy
 
-from ganger.domain.log.events import Event
+from ganger.domain.events import Event
 from ganger.domain.state.state import State
 from ganger.history.followed_pods import pod_subjects_in
 from ganger.interpreting.workloads.lives.follower import PodFollower

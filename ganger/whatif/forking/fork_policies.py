@@ -3,8 +3,8 @@
 from collections.abc import Collection, Sequence
 from itertools import product
 
-from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.events import SchedulerConfigured
+from ganger.domain.events.envelope import USER
 from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
 from ganger.whatif.forking.forks import (

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from tempfile import SpooledTemporaryFile
 from typing import BinaryIO, cast
 
-from ganger.domain.log.events import Event, GroupAttempted
+from ganger.domain.events import Event, GroupAttempted
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt

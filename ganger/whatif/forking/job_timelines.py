@@ -5,8 +5,8 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Literal, TypeAlias
 
+from ganger.domain.events import Event
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
 from ganger.history.timeline import ResourceInTime, resource_amounts_in

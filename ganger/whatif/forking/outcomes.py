@@ -8,8 +8,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.advising.unmodelled_reasons import unmodelled_reasons_for_pods
 from ganger.advising.unread_kinds import unread_kinds_needed_by
-from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     AGREES,
     Event,
     NodeAdded,
@@ -19,7 +18,8 @@ from ganger.domain.log.events import (
     PodGroupDeleted,
     PodGroupUpdated,
 )
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.history.recent_versions import is_dump
 from ganger.interpreting.describing.advice import advice_on_entity

@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD

@@ -12,11 +12,11 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import OBSERVER, canonical_json
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import OBSERVER, canonical_json
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
+from ganger.domain.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.history.followed_pods import UNREAD_TYPES
 from ganger.interpreting.admission.groups import PROTECTION_FINALIZER

@@ -16,15 +16,15 @@ from typing import Any, TypeVar, assert_never
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION
+from ganger.domain.events import Payload
+from ganger.domain.events.envelope import SCHEDULER, canonical_json, decode_line
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM, kind_named
 from ganger.domain.kube.profile import GANGER_SCHEDULER
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import SCHEDULER, canonical_json, decode_line
-from ganger.domain.log.events import Payload
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
-from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent

@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Pod
+from ganger.domain import events as ev
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE
 from ganger.worker.cluster import Cluster

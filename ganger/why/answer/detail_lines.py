@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.describing.figures import (
     Attempt,
     EvictedUnit,

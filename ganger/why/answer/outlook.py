@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
-from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.domain.objects import PREEMPT_LOWER
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Outlook, Stage
 from ganger.interpreting.findings.quota_shortage import QuotaShortage

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from ganger.domain.kube.times import LATEST, parse_rfc3339
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.recent_versions import is_dump
 from ganger.history.stops import life_of_job
 from ganger.history.wait import with_wait_of_declaring_job

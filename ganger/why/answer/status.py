@@ -10,7 +10,7 @@ from ganger.advising.unmodelled_reasons import classify_reason
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.history.stops import stops_of_job
 from ganger.interpreting.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall

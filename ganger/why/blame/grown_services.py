@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
 from ganger.interpreting.describing.field_changes import changed_fields

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from msgspec import json, structs
 
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.asks import demand_of
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Stage

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import effective_requests, to_quantity
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.recent_versions import Version
 from ganger.interpreting.admission.api_types.meta import generated_prefix
 from ganger.interpreting.creation.containers import CONTAINER_FIELDS

@@ -14,11 +14,11 @@ from typing import Any, Final, NamedTuple
 from msgspec import structs
 
 from ganger.advising.scheduler_verdicts import is_declared_by_labels
+from ganger.domain.events import Event
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import Event
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gating import parse_gang_minimum
-from ganger.domain.state.objects import Group, Pod
 from ganger.history.recent_versions import WEEK_US
 from ganger.interpreting.describing.field_changes import undo_field, value_at
 from ganger.interpreting.describing.writers import writer_of

@@ -9,7 +9,7 @@ from functools import partial, reduce
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.edits import ChangeObject, Edit, Manifest, RecreateObjects, SubmitAgain
 from ganger.interpreting.workloads.jobs.reader import PodRole
 from ganger.why.blame.last_run import case_of_whole_job, present_run, records_of_user

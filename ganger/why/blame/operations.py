@@ -6,9 +6,9 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
+from ganger.domain.events import PodDeleted, PodUpdated
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodDeleted, PodUpdated
 from ganger.history.followed_pods import decode_in_order, read_events_of
 from ganger.history.lasting_changes import LoggedChanges, limits_of, read_changes
 from ganger.history.recent_versions import WEEK_US, RecentVersions, is_dump

@@ -7,10 +7,10 @@ from typing import Any, Final, NamedTuple
 from msgspec.json import decode
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST
-from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_group
 from ganger.history.followed_pods import decode_in_order, follow_pods, read_events_of

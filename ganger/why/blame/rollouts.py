@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.recent_versions import Version
 from ganger.interpreting.describing.field_changes import changed_fields
 from ganger.interpreting.describing.writers import writer_of

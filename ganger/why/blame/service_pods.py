@@ -7,11 +7,11 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import UNSET
 
+from ganger.domain.events import Event, PodAdded, PodUpdated
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, PodAdded, PodUpdated
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.followed_pods import decode_in_order, follow_pods
 from ganger.history.recent_versions import RecentVersions
 from ganger.interpreting.admission.api_types.meta import MAX_GENERATED_PREFIX

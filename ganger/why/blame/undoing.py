@@ -7,11 +7,11 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from ganger.domain.errors import Refused
+from ganger.domain.events import PAYLOADS, Payload
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.observed_events import ObjectGone, ObjectObserved
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.uids import uid_for_name
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import PAYLOADS, Payload
-from ganger.domain.log.observed_events import ObjectGone, ObjectObserved
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.describing.field_changes import undo_field
 from ganger.interpreting.describing.operations import is_deletion_mark

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import NamedTuple
 
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.why.case.case import Case
 from ganger.why.trial.setbacks import is_termination_overdue
 

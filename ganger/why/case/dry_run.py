@@ -14,8 +14,8 @@ from ganger.advising.not_judged import (
 from ganger.advising.scheduler_verdicts import refusal_messages
 from ganger.advising.unread_objects import find_unread_nodes, was_ever_in_log
 from ganger.domain.kube.profile import GANGER_SCHEDULER
+from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.domain.state.gating import BELOW_MINIMUM, is_in_gang_of_its_label
-from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.read_scope import forbidden_resources

@@ -8,7 +8,7 @@ from typing import Any, Final
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import is_condition_taint, parse_taint
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.interpreting.findings.commands import kubectl, kubectl_on_object, kubectl_patch
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.why.case.case import Case

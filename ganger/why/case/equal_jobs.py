@@ -11,15 +11,15 @@ import msgspec
 from msgspec.structs import astuple, replace
 
 from ganger.advising.scheduler_verdicts import HasManifests, is_declared_by_labels
+from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.domain.log.events import GroupAttempted
+from ganger.domain.objects import Group, Pod, StatusCondition
+from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
 from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
-from ganger.domain.state.objects import Group, Pod, StatusCondition
-from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
 from ganger.interpreting.workloads.jobs.reader import STATEFUL_SET_OWNER, PodRole
 from ganger.interpreting.workloads.read_kinds.events import stored_events

@@ -2,7 +2,7 @@
 
 from ganger.advising.scheduler_verdicts import gang_system_adapter
 from ganger.domain.kube.phrase import Phrase, Ref
-from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.objects import POD_GROUP, Group
 from ganger.why.case.case import Case
 
 

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import gang_system_adapter, is_declared_by_labels
 from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
-from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.interpreting.findings.commands import kubectl_delete, kubectl_replace_fields, kubectl_set_field
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy

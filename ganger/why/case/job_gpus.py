@@ -7,7 +7,7 @@ from weakref import proxy
 
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Loss
 from ganger.interpreting.gpus.cards import Gpus, ceil_to_cards, to_card_count

@@ -6,8 +6,8 @@ from functools import cached_property
 from typing import Any
 
 from ganger.domain.kube.alpha_groups import WorkloadRef, workload_ref_of
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.trial.dry_run_scheduler import group_of_record, queue_entity_of
 from ganger.why.trial.trial import Trial

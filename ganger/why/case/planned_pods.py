@@ -11,13 +11,13 @@ from typing import Any, Final, NamedTuple
 from msgspec import Raw
 from msgspec.structs import replace
 
+from ganger.domain.events import Payload, PodGroupAdded, PodGroupUpdated
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Payload, PodGroupAdded, PodGroupUpdated
+from ganger.domain.objects import PREEMPT_LOWER, Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers
-from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.workloads.jobs.group_requests import group_size
 from ganger.interpreting.workloads.jobs.job_view import group_named_by_templates

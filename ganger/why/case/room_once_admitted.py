@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import UNREAD_NODES
 from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
 from ganger.advising.unread_objects import find_unread_nodes
+from ganger.domain.cycle import decide_for
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.kube.taints import Taint, is_safe_to_tolerate, is_taint_tolerated
-from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.state.objects import Group
-from ganger.domain.state.queue import Entity
+from ganger.domain.objects import Group
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.why.case.case import SCHEDULED_KINDS, Case

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import msgspec
 
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.interpreting.findings.finding import Quoted

@@ -15,8 +15,8 @@ from ganger.advising.scheduler_verdicts import (
 from ganger.advising.unmodelled_reasons import extender_managed_resources, unmodelled_reasons_for_pods
 from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.objects import Pod
 from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
 from ganger.interpreting.describing.figures import CauseKind, Gate

@@ -11,9 +11,9 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from ganger.domain.errors import PluginError
+from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log.events import GroupAttempted
-from ganger.domain.state.queue import LastOutcome
+from ganger.domain.queue.queue import LastOutcome
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.past_cluster import PastCluster, with_replayed_attempt_details

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.state.objects import NodeRecord
+from ganger.domain.objects import NodeRecord
 from ganger.why.case.case import Case
 
 _CapacityCache: TypeAlias = dict[str, tuple[NodeRecord, dict[str, int]]]

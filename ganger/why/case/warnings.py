@@ -18,7 +18,7 @@ from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.messages import is_pointer_to_group
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.failed_conditions import (
     CONTAINERS_NOT_READY,

@@ -13,7 +13,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.wording import by_count
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage

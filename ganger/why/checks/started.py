@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.kube.resources import is_sidecar
-from ganger.domain.state.objects import COMPOSITE, Group, Pod
+from ganger.domain.objects import COMPOSITE, Group, Pod
 from ganger.interpreting import job_life as life
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Stage

@@ -7,7 +7,7 @@ nodes, are known only to the checks. These need the Pods, but the checks of crea
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from ganger.domain.log.events import Payload
+from ganger.domain.events import Payload
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.interpreting.findings.finding import Effect, Finding, Stage, Topic
 from ganger.why.case.case import Case

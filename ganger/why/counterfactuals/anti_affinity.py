@@ -8,7 +8,7 @@ import numpy as np
 from ganger.domain.kube.pod_affinity import Peer, PodTerm, term_selects_peer
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.nodes.node_columns import Mask
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 
 BarringTerms: TypeAlias = frozenset[PodTerm]

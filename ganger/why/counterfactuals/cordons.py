@@ -21,7 +21,7 @@ from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy

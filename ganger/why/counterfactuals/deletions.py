@@ -14,7 +14,7 @@ import msgspec
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.resources import PODS
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.edits import DeleteObject, Edit
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.fewest_items import fewest_subset

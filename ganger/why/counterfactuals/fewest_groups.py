@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.edits import RecreateObjects
 from ganger.interpreting.findings.finding import Remedy
 from ganger.why.counterfactuals.search_context import SearchContext, remedy_naming_pods

@@ -7,8 +7,8 @@ from itertools import count, islice
 from ganger.domain.kube.alpha_groups import WORKLOAD_OF_PODS_VERSION, workload_ref_of
 from ganger.domain.kube.kinds import WORKLOAD
 from ganger.domain.kube.wording import by_count, count_noun, first_few, format_pod_names
-from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.domain.state.queue import OWN_PLUGIN, Lane
+from ganger.domain.objects import POD_GROUP, Group
+from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.interpreting.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.search_context import (

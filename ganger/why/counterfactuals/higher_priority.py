@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.objects import PREEMPT_LOWER
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
-from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.findings.edits import Manifest, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy

@@ -3,13 +3,13 @@
 from collections.abc import Callable, Iterable, Iterator
 
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.scheduling.homogeneity import (
     is_basic_below_gang,
     is_single_below_all,
     names_other_workload,
 )
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import LastOutcome
 from ganger.interpreting.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.counterfactuals.node_labels import label_nodes_remedy

@@ -10,8 +10,8 @@ from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.objects import Group
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
-from ganger.domain.state.objects import Group
 from ganger.interpreting.findings.edits import Edit, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.findings.remedy_kinds import RemedyKind

@@ -5,7 +5,7 @@ from collections.abc import Hashable, Iterator
 from functools import partial
 
 from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import ChangeObject, Edit, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy

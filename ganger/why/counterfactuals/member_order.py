@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.kube.wording import format_pod_names
-from ganger.domain.state.objects import COMPOSITE
+from ganger.domain.objects import COMPOSITE
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.findings.edits import Configure
 from ganger.interpreting.findings.finding import Fix, Remedy

@@ -19,7 +19,7 @@ from ganger.domain.kube.resources import PODS, to_quantity
 from ganger.domain.kube.wording import count_noun, first_few, plural
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.topology_counts import HOSTNAME
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, counts_for_spread, term_selects_peer
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_endless
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup

@@ -20,12 +20,12 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit
+from ganger.domain.objects import POD_GROUP, Pod, PodStage
+from ganger.domain.queue.queue import Entity
+from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, reserve_requests
 from ganger.domain.state.asks import demand_of
-from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex
 

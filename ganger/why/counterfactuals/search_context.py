@@ -12,9 +12,9 @@ from ganger.domain.kube.phrase import join_phrases
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
 from ganger.domain.kube.wording import by_count, format_pod_names
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.interpreting.findings.finding import Remedy

@@ -15,7 +15,7 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit, count_pods_that_fit_per_node
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 
 

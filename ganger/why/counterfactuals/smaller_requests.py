@@ -18,7 +18,7 @@ from ganger.domain.kube.resources import (
     is_sidecar,
     to_quantity,
 )
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.creation.containers import containers_of, declared_requests_or_limits, to_base_units
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.findings.finding import Fix, LoweredRequest, Remedy

@@ -13,7 +13,7 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluste
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
 from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 

@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from ganger.domain.objects import Group, TopologyDomainRequest
 from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
-from ganger.domain.state.objects import Group, TopologyDomainRequest
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Manifest, RewriteGroup
 from ganger.interpreting.findings.finding import Fix, Remedy

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.findings.remedy_kinds import Harm, RemedyKind

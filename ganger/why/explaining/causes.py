@@ -4,19 +4,19 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from ganger.domain.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.phrase import Phrase, phrase
 from ganger.domain.kube.resources import insufficient_text
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.nodes.plugins import node_ports
 from ganger.domain.nodes.plugins.claims.dynamic_resources import CANNOT_ALLOCATE
 from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
+from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.group_forest import ParentChain, Tree
-from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall, describe_uncounted_pods

@@ -9,17 +9,18 @@ from collections.abc import Callable, Iterator, Sequence
 import numpy as np
 from msgspec.structs import replace
 
+from ganger.domain.events.decision_events import PreemptionAnswer
+from ganger.domain.events.scheduler_version import has_earlier_rules
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.wording import compress_names
-from ganger.domain.log.decision_events import PreemptionAnswer
-from ganger.domain.log.scheduler_version import has_earlier_rules
 from ganger.domain.nodes.filter import Evaluation, run_filters
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import CLAIM_SCORES, SCORES
 from ganger.domain.nodes.score import Scores, plugin_weight, score_nodes
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import NodeWithVictims as Node
 from ganger.domain.scheduling.preemption import units_by_node
@@ -29,7 +30,6 @@ from ganger.domain.scheduling.victims import (
     count_budget_violations,
     pod_or_group_subject_of,
 )
-from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.interpreting.describing.figures import (
     AlikeNodes,
     EvictedUnit,

@@ -13,7 +13,7 @@ from ganger.domain.kube.resources import PODS, to_quantity
 from ganger.domain.kube.taints import format_taint
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.state.objects import NodeRecord, StoredObject
+from ganger.domain.objects import NodeRecord, StoredObject
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import Capacity, LogMoment, ObjectRef, OnNode, VerdictKind
 from ganger.why.explaining.analysis import Analysis

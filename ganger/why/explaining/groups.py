@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, format_pod_names
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.event_summaries import fitted_and_untried_pods
 from ganger.interpreting.describing.figures import OnNode

@@ -17,11 +17,11 @@ from ganger.domain.nodes.place import place_pods
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.nodes.topology_counts import relevant_topology_counts
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group, Pod, PodStage
 from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED, avoided_nodes
 from ganger.interpreting.describing.figures import Explained

@@ -6,6 +6,8 @@ Kubernetes' texts have the two values, but no names.
 from collections.abc import Sequence
 
 from ganger.domain.kube.wording import by_count, format_pod_names
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.group_to_try import sorted_pending_pods
 from ganger.domain.scheduling.homogeneity import (
     MAX_TREE_LEVELS,
@@ -14,8 +16,6 @@ from ganger.domain.scheduling.homogeneity import (
     find_tree_fault,
 )
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.why.explaining.analysis import RootCause

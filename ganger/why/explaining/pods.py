@@ -4,9 +4,9 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.messages import GATED_MESSAGE, pod_assigned_text
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
+from ganger.domain.objects import Pod, PodStage
+from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.state.conditions import SCHEDULER_ERROR
-from ganger.domain.state.objects import Pod, PodStage
-from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.interpreting.describing.event_summaries import describe_member_outcome
 from ganger.interpreting.describing.figures import OnNode, VerdictKind
 from ganger.interpreting.describing.next_try import describe_next_attempt

@@ -7,12 +7,12 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain.events import PodEvicted
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.events import PodEvicted
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.state.pre_bind import bind_deadline_of, find_binding_blocker
-from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import Eviction, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
 from ganger.interpreting.describing.next_try import (

@@ -5,12 +5,12 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
+from ganger.domain.events import GroupAttempted, GroupFinding, NodeReason, ResourceFinding, ShapeFinding
+from ganger.domain.events.decision_events import PreemptionAnswer
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.decision_events import PreemptionAnswer
-from ganger.domain.log.events import GroupAttempted, GroupFinding, NodeReason, ResourceFinding, ShapeFinding
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import Attempt, Figures, Preemption, Reason, Shape
 from ganger.why.explaining.analysis import RefusedShape

@@ -6,18 +6,18 @@ Decisions are deterministic, so under the same rules the result is the same as t
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
+from ganger.domain.cycle import decide, shape_findings, with_scheduler_version
+from ganger.domain.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
-from ganger.domain.scheduling.cycle import decide, shape_findings, with_scheduler_version
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.group_tree import GroupOutcome, schedule_tree, try_tree
 from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import TreeNode, VerdictKind
 from ganger.interpreting.describing.tried_pods import TriedPod, replay_placed_pods, replay_refused_tree

@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 
+from ganger.domain.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import insufficient_text, to_quantity
 from ganger.domain.kube.wording import plural
-from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import Placement
 

@@ -5,11 +5,11 @@ from collections import Counter
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.log.events import GroupFinding
+from ganger.domain.events import GroupFinding
+from ganger.domain.objects import POD_GROUP, Group
+from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.scheduling.homogeneity import TreeRule
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.domain.state.queue import LastOutcome
 from ganger.interpreting.describing.figures import Placement, TreeNode, VerdictKind
 from ganger.why.explaining.analysis import Analysis, RootCause
 from ganger.why.explaining.causes import (

@@ -7,11 +7,11 @@ from typing import Final
 
 from msgspec.json import decode, encode
 
+from ganger.domain import events as ev
 from ganger.domain.kube import kinds
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
 from ganger.history.followed_pods import decode_in_order, read_events_of

@@ -11,10 +11,10 @@ from typing import Final, NamedTuple
 
 from msgspec.json import encode
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log import events as ev
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.job_subjects import pods_named_after
 from ganger.history.lives import log_subject_of_job

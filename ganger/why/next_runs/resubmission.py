@@ -13,11 +13,11 @@ from msgspec import structs
 from msgspec.json import decode
 
 from ganger.domain.errors import Refused
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.log.envelope import canonical_json
 from ganger.interpreting.creation.pod_security import with_restricted_security_contexts
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Manifest

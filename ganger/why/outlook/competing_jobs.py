@@ -8,9 +8,9 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.nodes.eligibility import node_eligibility
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused_entities import MinimumDemand
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
+from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.interpreting.describing.contention import entity_wait_start_time
 from ganger.interpreting.describing.queue_listing import queue_sort_key
 from ganger.interpreting.findings.codes import Code

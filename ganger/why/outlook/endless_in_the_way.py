@@ -11,7 +11,7 @@ from functools import cache, lru_cache, partial
 from typing import Final
 
 from ganger.domain.kube.phrase import MAX_SHOWN, Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
 from ganger.interpreting.findings.finding import Finding, Outlook
 from ganger.interpreting.findings.shortage import NodeShortage

@@ -6,11 +6,11 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
 
+from ganger.domain.events import ObjectGone, PodUpdated
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_affinity import term_selects_peer
-from ganger.domain.log.events import ObjectGone, PodUpdated
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.policies import group_to_try_for
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import ChangeObject
 from ganger.interpreting.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod

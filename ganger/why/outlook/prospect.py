@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 from ganger.advising.not_judged import UNREAD_PODS
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.interpreting.findings.quota_shortage import QuotaShortage

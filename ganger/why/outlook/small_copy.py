@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload

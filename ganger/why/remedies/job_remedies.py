@@ -14,7 +14,7 @@ from ganger.advising.not_judged import may_have_other_victims
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.interpreting.creation.containers import containers_of
 from ganger.interpreting.findings.edits import (
     ChangeObject,

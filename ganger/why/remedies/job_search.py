@@ -5,12 +5,12 @@ from functools import partial
 from typing import Any, Final
 
 from ganger.domain.errors import Refused
+from ganger.domain.events import PodAssumed, PodBound
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import PodAssumed, PodBound
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Edit
 from ganger.interpreting.findings.finding import Fix, Remedy

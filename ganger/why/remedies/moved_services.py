@@ -8,7 +8,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.case.case import Case

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Phrase, Ref
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.interpreting.findings.commands import kubectl_set_field
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy

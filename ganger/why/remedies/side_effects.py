@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Remedy
 from ganger.interpreting.findings.remedy_kinds import Fix

@@ -11,10 +11,10 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import PodGroupUpdated
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import PodGroupUpdated
-from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.api_types.core import Pod

@@ -8,9 +8,9 @@ from typing import Any
 
 from msgspec import Raw, json
 
+from ganger.domain import events as ev
 from ganger.domain.errors import BadRequest
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.interpreting.workloads.jobs.registry import readers_in

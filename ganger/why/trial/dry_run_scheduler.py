@@ -14,12 +14,12 @@ from msgspec.structs import replace
 from ganger.advising.logged_advice import last_advice
 from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.advising.shadow_scheduler import first_verdict_position
+from ganger.domain.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.pre_bind import find_binding_blocker
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.event_summaries import describe_fitting_pods
 from ganger.store.errors import DamagedEvent

@@ -12,9 +12,9 @@ from typing import Any
 
 from msgspec import Raw
 
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectObserved, Payload, PodGroupUpdated
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.events import ObjectObserved, Payload, PodGroupUpdated
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY, TASK_MINIMUMS
 from ganger.interpreting.findings.edits import Manifest

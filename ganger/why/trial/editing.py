@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import Raw, json
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import ObjectGone, ObjectObserved, Payload
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import kind_named, not_found_error
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import lower_request
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import (
     ChangeObject,

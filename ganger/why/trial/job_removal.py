@@ -6,9 +6,9 @@ What has no owner stays: the user's own PodGroups, shared claims, and the retain
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM, WORKLOAD
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION

@@ -13,11 +13,7 @@ from msgspec.structs import replace
 from ganger.advising.scheduler_verdicts import is_declared_by_labels
 from ganger.domain.devices.resource_claims import ClaimEntry, parse_claim_entries
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.uids import uid_for_name
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     ObjectObserved,
     Payload,
     PodAdded,
@@ -26,7 +22,11 @@ from ganger.domain.log.events import (
     PodGroupUpdated,
     PodUpdated,
 )
-from ganger.domain.state.objects import Group
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.uids import uid_for_name
+from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.workloads.creation.template_defaults import template_as_created

@@ -7,6 +7,18 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Raw
 
 from ganger.domain.devices.resource_claims import ClaimEntry, parse_claim_entries
+from ganger.domain.events import (
+    Payload,
+    PersistentVolumeClaimAdded,
+    PersistentVolumeClaimDeleted,
+    PodAdded,
+    PodGroupUpdated,
+    ResourceClaimAdded,
+    StorageClassAdded,
+    StorageClassUpdated,
+)
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME_CLAIM,
     POD,
@@ -17,19 +29,7 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.domain.kube.storage_classes import is_default_class
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import (
-    Payload,
-    PersistentVolumeClaimAdded,
-    PersistentVolumeClaimDeleted,
-    PodAdded,
-    PodGroupUpdated,
-    ResourceClaimAdded,
-    StorageClassAdded,
-    StorageClassUpdated,
-)
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name
 from ganger.why.trial.trial import Trial
 from ganger.worker.object_views import manifest_in

@@ -9,12 +9,12 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
 
+from ganger.domain.events import PAYLOADS, ObjectObserved, Payload
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, PERSISTENT_VOLUME_CLAIM, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import uid_for_name
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import PAYLOADS, ObjectObserved, Payload
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import DeleteObject, Manifest
 from ganger.interpreting.workloads.controllers.gangs import with_inqueue_phase

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD
-from ganger.domain.state.objects import PREEMPT_LOWER, Group
+from ganger.domain.objects import PREEMPT_LOWER, Group
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.workloads.jobs.job_groups import put_into_groups

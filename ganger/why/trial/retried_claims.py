@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Raw
 
+from ganger.domain.events import ObjectGone, Payload, PersistentVolumeClaimUpdated, StorageClassUpdated
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectGone, Payload, PersistentVolumeClaimUpdated, StorageClassUpdated
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name

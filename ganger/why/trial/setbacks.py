@@ -9,13 +9,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.events import Payload, PodAssumed, PodBound
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Payload, PodAssumed, PodBound
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
 from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
 from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.read_kinds.events import events_about
 

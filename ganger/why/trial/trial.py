@@ -10,16 +10,16 @@ from contextvars import ContextVar
 from copy import copy
 from typing import TYPE_CHECKING, Any, Final
 
+from ganger.domain.cycle import decide_for
+from ganger.domain.events import Event, Payload, PodAdded, PodAssumed, PodBound, PodEvicted, PodUpdated
 from ganger.domain.interruption import CHECKS
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log.events import Event, Payload, PodAdded, PodAssumed, PodBound, PodEvicted, PodUpdated
-from ganger.domain.scheduling.cycle import decide_for
+from ganger.domain.objects import Pod, starting_or_ending_pod_keys
+from ganger.domain.queue.queue import Entity
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.reservations import next_policy_deadline
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
-from ganger.domain.state.objects import Pod, starting_or_ending_pod_keys
-from ganger.domain.state.queue import Entity
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import (
     ChangeObject,

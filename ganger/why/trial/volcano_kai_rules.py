@@ -7,11 +7,11 @@ from typing import Any, Final
 from msgspec import Raw
 
 from ganger.advising.not_judged import is_below_task_minimums
+from ganger.domain.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gpu.minimum import TASK_LABEL
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.gpus.cards import CARD, Gpus
 from ganger.interpreting.gpus.fractions import GROUP_LABEL, parse_gpu_fraction

@@ -15,10 +15,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from ganger.domain.events import CLUSTER, Advised, subjects_of_event
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import CLUSTER, Advised, subjects_of_event
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.findings.codes import Code

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.reducer import fork_as_observed_only
+from ganger.domain.objects import Pod
+from ganger.domain.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.gpus.cards import Gpus

@@ -5,7 +5,7 @@ Source: kube-scheduler 1.37, PreBind of VolumeBinding and DynamicResources.
 
 from collections.abc import Iterable
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.domain.state.pre_bind import binding_outcome_events
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain import events as ev
 from ganger.domain.devices.resource_claims import (
     DELETE_PROTECTION,
     ClaimConsumer,
@@ -15,8 +16,7 @@ from ganger.domain.devices.resource_claims import (
     ResourceClaimFacts,
 )
 from ganger.domain.kube.kinds import POD, POD_GROUP, RESOURCE_CLAIM
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.claims_from_templates import is_done_with_devices

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from itertools import count
 from typing import Any
 
+from ganger.domain import events as ev
 from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, ClaimEntry
 from ganger.domain.kube.kinds import POD, POD_GROUP, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE, Kind
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.api_types.meta import generated_name
 from ganger.worker.batch import Batch

@@ -9,8 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 from uuid import NAMESPACE_OID, uuid5
 
-from ganger.domain.kube.kinds import Kind
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Added,
     Deleted,
     Payload,
@@ -20,6 +19,7 @@ from ganger.domain.log.events import (
     Updated,
     kind_of,
 )
+from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 

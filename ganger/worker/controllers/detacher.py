@@ -5,8 +5,8 @@ One that was unused before the fork stays, since the real driver has not detache
 
 from collections.abc import Iterable
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD, VOLUME_ATTACHMENT
-from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller, Dependents, existing_manifest

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from copy import deepcopy
 from typing import Any
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json
 from ganger.worker.batch import Batch

@@ -7,16 +7,16 @@ starts in part.
 
 from collections.abc import Iterable
 
-from ganger.domain.kube.profile import GANGER_SCHEDULER
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Payload,
     PodAdded,
     PodBound,
     PodEvicted,
     SchedulerConfigured,
 )
+from ganger.domain.kube.profile import GANGER_SCHEDULER
+from ganger.domain.objects import Pod, PodStage
 from ganger.domain.state.gating import gang_label_of
-from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller

@@ -5,7 +5,7 @@ from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 
 from ganger.domain.errors import Refused
-from ganger.domain.log.events import Event
+from ganger.domain.events import Event
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.binder import SimulatedBinder

@@ -5,8 +5,8 @@ Source: Kubernetes 1.37, persistentvolume (syncVolume) and pvprotection.
 
 from collections.abc import Iterable
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME
-from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import (
     VolumeFacts,

@@ -8,8 +8,8 @@ A volume is in the zone of the chosen node, or with an `Immediate` class in the 
 
 from collections.abc import Iterable
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS
-from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import (
     Json,

@@ -6,8 +6,8 @@ Source: Kubernetes 1.37, persistentvolume (syncClaim) and pvcprotection.
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
-from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import (
     BIND_COMPLETED,

@@ -14,8 +14,8 @@ from ganger.api.kubernetes.listing import Selection, list_objects, parse_field_s
 from ganger.api.kubernetes.resource import Resource, stored_resources
 from ganger.api.kubernetes.watch_stream import Watch, WatchBroadcaster, watch_event_lines
 from ganger.api.log_stream import LogGrowthWaiter
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import KINDS, POD
-from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.state import State
 from ganger.history.changes import ChangeReader, ObjectVersions

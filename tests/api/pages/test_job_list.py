@@ -9,9 +9,9 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from ganger.api.pages.job_list import JOBS_PER_PAGE, _JobListRow
+from ganger.domain.events import ClusterObserved, NodeAdded
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ClusterObserved, NodeAdded
 from ganger.interpreting.findings.finding import Effect, Stage
 from ganger.interpreting.findings.shown import ShownFinding
 from ganger.sources.reading.files import open_file_source

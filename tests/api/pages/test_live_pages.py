@@ -12,8 +12,8 @@ import pytest
 from playwright.sync_api import Browser, Page, Request, Route, expect
 
 from ganger.api.pages.frame import subjects_for_live_updates
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.kinds import POD
-from ganger.domain.log.events import NotWatched
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group_with_pods

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from ganger.api.pages import nodes
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ClusterObserved, NodeAdded
+from ganger.domain.events import ClusterObserved, NodeAdded
+from ganger.domain.events.envelope import canonical_json
 from support.objects.build import GPU, node, pod
 from support.pages.html_pages import Page
 from support.running.api_world import Api

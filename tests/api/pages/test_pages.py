@@ -17,10 +17,10 @@ from ganger.api import concurrency_limits
 from ganger.api.errors import TooManyRequests
 from ganger.api.pages.formatting import format_short_time, shorten_gpu_amounts, wrap_times_in_html
 from ganger.api.pages.routes import ROWS_PER_PAGE
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.interpreting.describing.figures import format_subject
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally

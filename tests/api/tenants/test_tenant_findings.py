@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from ganger.api.tenants.common_words import WORD, is_common_word
-from ganger.domain.log.envelope import Writers
-from ganger.domain.log.events import NodeAdded, NodeDeleted
+from ganger.domain.events import NodeAdded, NodeDeleted
+from ganger.domain.events.envelope import Writers
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log

@@ -17,10 +17,10 @@ from ganger.api.access import ACCESS_KEY, AccessPolicy, UserAccess
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common_word
+from ganger.domain.events import ClusterObserved, NotUnderstood
+from ganger.domain.events.observed_events import ReadScope
 from ganger.domain.kube.kinds import find_kind, kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import ClusterObserved, NotUnderstood
-from ganger.domain.log.observed_events import ReadScope
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.testing.manifests import budget, priority_class

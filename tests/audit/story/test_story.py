@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 
 from ganger.audit.story.story import build_story_page
 from ganger.cli.text.history import render_story
+from ganger.domain import events as ev
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.history.excerpt import Excerpt
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import open_store

@@ -1,7 +1,7 @@
 """What `ganger replay` says of decisions that come out otherwise, or should not have been committed."""
 
 from ganger.cli.text.replay import replay_result_lines
-from ganger.domain.log.events import GroupAttempted
+from ganger.domain.events import GroupAttempted
 from ganger.replay.decision_replayer import LoggedAttempt
 from ganger.replay.replay import BadSnapshot, ReplayResult, build_divergence
 from support.commands.cli_world import Golden

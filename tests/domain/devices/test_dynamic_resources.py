@@ -6,9 +6,9 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.devices.resource_claims import ClaimEntry
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.claims.claim_cycle import (
     FITS,
     Claimant,

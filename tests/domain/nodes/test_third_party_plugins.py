@@ -16,11 +16,11 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.domain.errors import Invalid, PluginError
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import AddedScore, Profile
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes.place import place_pods
 from ganger.domain.nodes.plugins.installed import install
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter

@@ -7,13 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Raw
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.events import Event
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.events import Event
+from ganger.domain.objects import POD_GROUP
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from support.objects.build import MemoryLog, event_for_manifest, group, node, pod

@@ -1,4 +1,4 @@
-from ganger.domain.log.events import NodeReason, ResourceFinding
+from ganger.domain.events import NodeReason, ResourceFinding
 from ganger.domain.scheduling.diagnosis import diagnose_unschedulable
 from support.objects.build import GPU, node, pod
 from support.objects.clusters import Cluster

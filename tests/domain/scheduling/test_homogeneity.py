@@ -2,8 +2,8 @@
 
 import pytest
 
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from support.objects.build import MemoryLog, group, node, pod
 
 SAME = "all pods in a single pod group should have the same"

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.domain.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.gang import LeafResult, try_pod_group
-from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 from ganger.domain.state.state import State
 from support.objects.build import MemoryLog, group, node, pod
 

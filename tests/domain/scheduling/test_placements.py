@@ -6,18 +6,18 @@ Sources: kube-scheduler 1.37.2, topology-aware scheduling; KEP-5732.
 import pytest
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.events import PlacementFinding
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import CPU
-from ganger.domain.log import events as ev
-from ganger.domain.log.events import PlacementFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling import group_tree as tree
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.placements import RunningMember, UndeterminedDomain, candidate_domains
 from ganger.domain.scheduling.survey_domains import can_predict_by_counting, can_try_all_domains_at_once
-from ganger.domain.state.objects import Pod
 from support.objects.build import Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import (
     NO_VICTIMS,

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.queue import LastOutcome
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.worker.object_views import as_api_object
 from support.objects.build import Manifest, composite, group, node, pod

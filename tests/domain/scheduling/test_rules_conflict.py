@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.scheduling.cycle import decide
 from support.objects.build import Manifest, MemoryLog, event_for_manifest, node, pod
 
 REPELS = {

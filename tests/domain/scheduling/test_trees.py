@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.scheduling.cycle import decide
 from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod
 from support.objects.memory_clusters import entities_with_missed_retry
 from support.objects.trees import (

@@ -2,11 +2,11 @@
 
 import pytest
 
+from ganger.domain.events import Deletion
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.events import Deletion
+from ganger.domain.objects import Pod, RarePodFields, SchedulingSpec
 from ganger.domain.state.budgets import BudgetCounts, allowed_disruptions, compute_budget_status, parse_budget
-from ganger.domain.state.objects import Pod, RarePodFields, SchedulingSpec
 from support.objects.build import Manifest
 
 GONE = Deletion(at=0, grace=0)

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from hypothesis import given
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain.objects import Group, PodStage
+from ganger.domain.queue.queue import Lane
+from ganger.domain.reducer import fold
 from ganger.domain.state.group_forest import MAX_TREE_LEVELS, ParentChain, ParentChainFlaw, Tree
-from ganger.domain.state.objects import Group, PodStage
-from ganger.domain.state.queue import Lane
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, event_for_manifest, group, node, pod

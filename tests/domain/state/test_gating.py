@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.queue import Lane, QueueGate
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.queue.queue import Lane, QueueGate
 from support.objects.build import MemoryLog, composite, event_for_manifest, group, node, pod
 
 QUORUM = QueueGate(

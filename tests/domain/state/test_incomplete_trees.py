@@ -5,10 +5,10 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
+from ganger.domain.objects import StatusCondition
 from ganger.domain.state.conditions import with_current_condition
-from ganger.domain.state.objects import StatusCondition
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, event_for_manifest, group, node, pod
 
 SILENCE = 300 * SECOND

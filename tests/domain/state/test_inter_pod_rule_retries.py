@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.queue import Lane, LastOutcome
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.queue.queue import Lane, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from support.objects.build import Manifest, MemoryLog, event_for_manifest, group, key_of, node, pod

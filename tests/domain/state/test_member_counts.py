@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.state.objects import Vacancies, Vacancy
+from ganger.domain.objects import Vacancies, Vacancy
 from support.objects.build import MemoryLog, group, node, pod
 
 GANG = "default/g"

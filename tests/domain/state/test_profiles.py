@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.profile import Profile, Weights
-from ganger.domain.log import events as ev
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from support.objects.build import Manifest, MemoryLog, group, node, pod
 

@@ -12,10 +12,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from ganger.domain import events as ev
 from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.kube.profile import Profile
-from ganger.domain.log import events as ev
 from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES

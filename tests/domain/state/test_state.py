@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import Event
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.events import Event
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.objects import PodStage
-from ganger.domain.state.queue import Lane
-from ganger.domain.state.reducer import apply, fold
+from ganger.domain.objects import PodStage
+from ganger.domain.queue.queue import Lane
+from ganger.domain.reducer import apply, fold
 from ganger.domain.state.snapshots.codec import FORMAT, copy_state, decode_state, encode_state
 from ganger.domain.state.snapshots.columns import PodColumns
 from ganger.domain.state.state import State

@@ -5,11 +5,11 @@ from typing import Any
 
 import msgspec
 
+from ganger.domain.events import Event, PodAdded
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.pod_affinity import parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import shape_of
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Event, PodAdded
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import PodManifest, SpecCache, read_pod

@@ -3,10 +3,10 @@
 import pytest
 from msgspec import structs
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import StatusCondition
-from ganger.domain.state.queue import LastOutcome
+from ganger.domain.objects import StatusCondition
+from ganger.domain.queue.queue import LastOutcome
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, event_for_manifest, group, node, pod
 
 ROOT = "CompositePodGroup/default/root"

@@ -9,6 +9,9 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest, Invalid
+from ganger.domain.events import SchedulerConfigured
+from ganger.domain.events.envelope import encode_line
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.profile import (
     CurvePoint,
     DefaultConstraint,
@@ -17,9 +20,6 @@ from ganger.domain.kube.profile import (
     Weights,
 )
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import encode_line
-from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.interpreting.admission.configuration.read import read_configuration
 from ganger.interpreting.admission.configuration.write import dump_configuration

@@ -1,7 +1,7 @@
 from hypothesis import given
 
-from ganger.domain.log.events import Event
-from ganger.domain.state.reducer import fold
+from ganger.domain.events import Event
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.difference import diff_states

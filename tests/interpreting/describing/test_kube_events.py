@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.kube_events import (
     FAILED,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.log.events import GroupAttempted
+from ganger.domain.events import GroupAttempted
 from ganger.interpreting.describing.rejection_reasons import (
     GANG_REJECTED,
     NO_REASON,

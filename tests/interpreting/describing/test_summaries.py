@@ -5,9 +5,9 @@ from typing import Any
 import msgspec
 import pytest
 
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import CLAIM_KINDS
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
 from ganger.interpreting.describing.event_summaries import summarize_event
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, event_for_manifest, group, node, pod
 from support.objects.claim_kinds import example

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from ganger.disagreements.minimal_manifests import volume_manifests
+from ganger.domain.events import NotUnderstood, Payload
 from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
-from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
 from ganger.interpreting.observing.observer import Observer
 from ganger.tables.printer_columns import build_table

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from ganger.domain.events import NodeDeleted
+from ganger.domain.events.envelope import canonical_json, encode_line
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.envelope import canonical_json, encode_line
-from ganger.domain.log.events import NodeDeleted
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.interpreting.describing.writers import writer_of
 from ganger.interpreting.findings.changes import FieldChange, ListItem
 from ganger.record.writer import RecordWriter

@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state import stored_manifests
 from ganger.store.engine import Store
 from ganger.store.recorder_pages import RecorderResumeState

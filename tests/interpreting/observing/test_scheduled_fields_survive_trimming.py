@@ -13,9 +13,9 @@ import msgspec
 import pytest
 from msgspec import inspect
 
-from ganger.domain.log.events import Event, NodeAdded, PodAdded
+from ganger.domain.events import Event, NodeAdded, PodAdded
+from ganger.domain.reducer import fold
 from ganger.domain.state import stored_manifests
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.observer import Observer
 from ganger.interpreting.workloads.trimming.trimmed_objects import TrimmedNode, TrimmedPod

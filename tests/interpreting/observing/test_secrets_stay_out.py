@@ -11,8 +11,8 @@ import pytest
 import zstandard
 from sqlalchemy import select
 
+from ganger.domain.events import Keep, NotUnderstood
 from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, POD
-from ganger.domain.log.events import Keep, NotUnderstood
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 from ganger.interpreting.workloads.trimming.trimmed_objects import decode_without_nulls

@@ -6,7 +6,7 @@ from collections import defaultdict
 import msgspec
 import pytest
 
-from ganger.domain.log.events import ObjectObserved, VerdictObserved
+from ganger.domain.events import ObjectObserved, VerdictObserved
 from ganger.interpreting.observing.read_redactor import ReadRedactor
 from ganger.interpreting.redaction.pseudonyms import Pseudonyms
 

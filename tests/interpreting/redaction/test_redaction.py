@@ -6,7 +6,7 @@ from typing import Any, Union, get_args, get_origin, get_type_hints
 import msgspec
 import pytest
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.interpreting.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.interpreting.redaction.redaction import Redactor, redact_messages
 

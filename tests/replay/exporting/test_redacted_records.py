@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.log.events import KindListed, PodUpdated
-from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.events import KindListed, PodUpdated
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.interpreting.redaction.rebuilt_state import can_be_rebuilt
 from ganger.replay.exporting.log_window import batch_boundary_before, older_event_positions_needed

@@ -5,9 +5,9 @@ from itertools import pairwise
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.store.log import EventLog
 from support.failing_cluster.cluster import FailingCluster

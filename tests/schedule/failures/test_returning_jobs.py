@@ -2,9 +2,9 @@
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.interpreting.describing.next_try import _describe_why_ahead_in_queue

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Keep, NotUnderstood, Payload, PodAdded
+from ganger.domain.events import Keep, NotUnderstood, Payload, PodAdded
+from ganger.domain.events.envelope import canonical_json
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.sources.api_server.watches import parse_pod_watch_line
 from support.api_servers.scripted_api_server import recorded_body

@@ -18,11 +18,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.events import ClusterObserved, Event, PodAdded, PodGroupAdded, VerdictObserved
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.events import ClusterObserved, Event, PodAdded, PodGroupAdded, VerdictObserved
-from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.times.moments import resolve_moment
 from ganger.interpreting.observing.observer import Observation, Observer

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain.objects import POD_GROUP, Group
+from ganger.domain.reducer import fold
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply
-from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from support.objects.memory_clusters import decide_ignoring_queue_state

@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
+from ganger.domain import objects
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log import events as ev
-from ganger.domain.state import objects
+from ganger.domain.queue.queue import Lane
 from ganger.domain.state.conditions import with_current_condition
-from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from support.comparing.decision_invariants import check_minimums, check_preemption_helps
 from support.objects.build import VIRTUAL_START_US, Manifest

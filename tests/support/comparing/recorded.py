@@ -14,10 +14,10 @@ from typing import Any
 
 import msgspec
 
+from ganger.domain.events import Event, PodEvicted
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, PodEvicted
-from ganger.domain.state.queue import INCOMPLETE_REPORT_US
+from ganger.domain.queue.queue import INCOMPLETE_REPORT_US
 from ganger.domain.state.state import State
 from ganger.history.kube_events import as_core_v1_event, recent_events
 from ganger.simulate.scenarios import normalize_message, strip_composite_group_wording

@@ -13,10 +13,10 @@ from typing import Any, Literal
 import msgspec
 
 from ganger.domain.errors import GangerError
+from ganger.domain.events.envelope import IMPORT
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, Kind, kind_named
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.envelope import IMPORT
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.admission.groups import PROTECTION_FINALIZER
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES
 from ganger.worker.batch import Batch, Request

@@ -4,9 +4,9 @@ import heapq
 from collections.abc import Callable
 from itertools import count
 
+from ganger.domain.events import NotUnderstood, SchedulerConfigured
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import NotUnderstood, SchedulerConfigured
 from ganger.store.log import EventLog
 from support.failing_cluster.choices import ChoiceJudge
 from support.failing_cluster.job_records import JobRecords

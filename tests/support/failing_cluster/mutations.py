@@ -5,9 +5,9 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain import reducer
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, kept_capacity, policy
-from ganger.domain.state import reducer
 from ganger.domain.state.gpu import job_records, vacancies, waits
 from support.running import binding_world
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import inf
 from typing import NamedTuple
 
+from ganger.domain import events as ev
 from ganger.domain.kube.policy import FAIR, GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from support.failing_cluster.job_records import JobRecord, JobRecords, Loss
 from support.failing_cluster.jobs import backoff_after
 from support.failing_cluster.objects import MINUTE, Objects, Pod

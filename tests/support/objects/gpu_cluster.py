@@ -1,8 +1,8 @@
 """Clusters in memory under the policy gpu, with nodes of 8 GPUs."""
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import next_decision_time
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import next_decision_time
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gpu.stuck_pods import next_stuck_time
 from ganger.domain.state.snapshots.codec import decode_state, encode_state

@@ -4,11 +4,11 @@ import random
 import time
 from operator import attrgetter
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain import reducer
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
-from ganger.domain.state import reducer
-from ganger.domain.state.objects import NodeAbsence
+from ganger.domain.objects import NodeAbsence
 from ganger.domain.state.snapshots import codec
 from ganger.domain.state.state import State
 from ganger.testing.manifests import configuration

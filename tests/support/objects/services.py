@@ -2,7 +2,7 @@
 
 import msgspec
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.interpreting.workloads.jobs.summaries import parse_and_summarize_job
 from ganger.testing.manifests import pod

@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 from hypothesis import strategies as st
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.events import Event
+from ganger.domain import events as ev
+from ganger.domain.events import Event
 from ganger.testing import strategies as everything
 from ganger.testing.actions import Action, perform
 from ganger.testing.manifests import priority_class

@@ -5,7 +5,7 @@ from typing import Any
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.state.objects import PriorityClassFacts
+from ganger.domain.objects import PriorityClassFacts
 from ganger.interpreting.admission.admit import Admitted, apply, create, update
 from ganger.interpreting.admission.deletion import Removal, delete
 from ganger.worker.clocks import VIRTUAL_START_US

@@ -1,11 +1,12 @@
 """Faults with which the code still agrees with itself. Each function plants its fault by a MonkeyPatch."""
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
+from ganger.domain import reducer
+from ganger.domain.queue.queue import Entity
+from ganger.domain.quorum import check_quorum
 from ganger.domain.scheduling import commit_check, gang, group_tree
-from ganger.domain.scheduling.quorum import check_quorum
-from ganger.domain.state import reducer, requeueing
+from ganger.domain.state import requeueing
 from ganger.domain.state.gating import BELOW_MINIMUM
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.columns import DictionaryColumn, PodColumns
 from ganger.replay import decision_replayer
 from ganger.worker import atomic_commit

@@ -14,7 +14,7 @@ from types import FrameType
 import psycopg
 from sqlalchemy import Engine, Pool, event
 
-from ganger.domain.log.envelope import Draft
+from ganger.domain.events.envelope import Draft
 from ganger.store.append import EventBatch
 from ganger.store.databases import sqlite
 from ganger.store.engine import open_store

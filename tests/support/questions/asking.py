@@ -8,8 +8,8 @@ from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.log import EventLog
 from ganger.testing.memory_cluster import MemoryCluster

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ganger.domain.state.queue import Lane
+from ganger.domain.queue.queue import Lane
 from ganger.store.engine import open_store
 from ganger.testing.manifests import Manifest
 from ganger.worker.clocks import SystemClock

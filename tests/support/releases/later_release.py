@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from ganger.domain.log.events import VERSIONS
-from ganger.domain.log.scheduler_version import VERSION
+from ganger.domain.events import VERSIONS
+from ganger.domain.events.scheduler_version import VERSION
 from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.store.releases import THIS_RELEASE, Release
 from ganger.store.schema_revision import REVISION
@@ -47,9 +47,9 @@ def write_later_release(folder: Path, *, migration: str, schema_needs: Release) 
     )
     upcaster = f"('NodeAdded', {NODE_ADDED - 1}): _upcast_unchanged,"
     for file, old, new in (
-        ("domain/log/scheduler_version.py", f'VERSION = "{VERSION}"', f'VERSION = "{LATER}"'),
-        ("domain/log/events.py", "class Event(", f"VERSIONS['NodeAdded'] = {NODE_ADDED}\nclass Event("),
-        ("domain/log/upcasters.py", "Upcaster] = {", "Upcaster] = {" + upcaster),
+        ("domain/events/scheduler_version.py", f'VERSION = "{VERSION}"', f'VERSION = "{LATER}"'),
+        ("domain/events/__init__.py", "class Event(", f"VERSIONS['NodeAdded'] = {NODE_ADDED}\nclass Event("),
+        ("domain/events/upcasters.py", "Upcaster] = {", "Upcaster] = {" + upcaster),
         ("domain/state/snapshots/codec.py", f"FORMAT = {FORMAT}", f"FORMAT = {FORMAT + 1}"),
         ("domain/state/snapshots/codec.py", ", FORMAT)", f", {FORMAT}, FORMAT)"),
         ("store/schema_revision.py", f'"{REVISION}"', f'"{LATER_REVISION}"'),

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 
 from ganger.advising.adviser import Adviser
 from ganger.advising.logged_advice import decode_advice
+from ganger.domain.events import ALL_ADVICE, Advised
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import ALL_ADVICE, Advised
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.needed_kinds import is_needed_kind
 from ganger.record.writer import RecordWriter

@@ -2,8 +2,8 @@
 
 from itertools import count
 
+from ganger.domain.cycle import decide, next_decision_time
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.cycle import decide, next_decision_time
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
 from ganger.record.writer import RecordWriter

@@ -2,8 +2,8 @@
 
 from copy import deepcopy
 
+from ganger.domain.events import ClusterObserved
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.log.events import ClusterObserved
 from ganger.interpreting.observing.observer import Observer
 from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.store.engine import Store

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
-from ganger.domain.log.events import Event, Keep
+from ganger.domain.events import Event, Keep
 from ganger.interpreting.observing.observer import Change, Observation
 from ganger.interpreting.workloads.needed_kinds import is_needed_kind
 from ganger.record.writer import RecordWriter

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from hypothesis import strategies as st
 
-from ganger.domain.log.envelope import Draft, canonical_json
+from ganger.domain.events.envelope import Draft, canonical_json
 
 TYPES = ("PodAdded", "PodUpdated", "GroupAttempted", "PodBound", "NodeDeleted")
 

@@ -3,9 +3,9 @@
 from random import Random
 
 from ganger.domain.errors import Invalid, Refused
+from ganger.domain.events import PodEvicted
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodEvicted
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.object_views import as_api_object, records_of
 from support.running.record_writing import seen

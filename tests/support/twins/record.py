@@ -1,7 +1,7 @@
 """A recorder in memory. Most twins are never asked a question, so they need no store."""
 
+from ganger.domain.events import ClusterObserved, KindListed
 from ganger.domain.kube.kinds import EVENT
-from ganger.domain.log.events import ClusterObserved, KindListed
 from ganger.interpreting.observing.observer import Observer
 from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.needed_kinds import listed_kind_name

@@ -4,8 +4,8 @@ from collections import defaultdict
 from contextlib import contextmanager
 from math import inf
 
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import NotWatched
 from support.questions.creating import spec_of, thing
 from support.running.record_writing import seen
 from support.stopped_jobs.cluster import PlayedCluster, name_of, timestamp, uid_of

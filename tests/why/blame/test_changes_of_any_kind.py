@@ -5,9 +5,9 @@ from uuid import UUID
 
 import pytest
 
+from ganger.domain.events import KindListed
 from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.phrase import Audience, Ref
-from ganger.domain.log.events import KindListed
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER
 from ganger.interpreting.describing.operation_words import describe_operation
 from ganger.testing.manifests import budget, node

@@ -6,7 +6,7 @@ from copy import deepcopy
 import pytest
 from msgspec import Raw
 
-from ganger.domain.log.events import PodUpdated
+from ganger.domain.events import PodUpdated
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.commands.cli_world import Ganger

@@ -7,10 +7,10 @@ from io import BytesIO
 import pytest
 
 from ganger.audit.story.story import build_story_page
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.excerpt import Excerpt

@@ -5,10 +5,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS

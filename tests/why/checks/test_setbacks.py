@@ -4,11 +4,11 @@ import pytest
 
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
 from ganger.cli.text.why import render_why
+from ganger.domain.events import PreemptionPaused
 from ganger.domain.kube import messages
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.stored_manifests import TASK_MINIMUMS
 from ganger.interpreting.describing.setbacks import describe_rejection_or_pause

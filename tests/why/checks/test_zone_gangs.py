@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.volumes.topology import ZONE
 from ganger.interpreting.workloads.read_kinds.published_policy import POLICY, policy_annotation
 from ganger.testing.manifests import node, pod

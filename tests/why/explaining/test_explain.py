@@ -6,10 +6,10 @@ from typing import Any
 import msgspec
 import pytest
 
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.messages import GATED_MESSAGE, NO_VICTIMS
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.interpreting.describing.figures import EntityAhead, Figures, OnNode, Reason, VerdictKind
 from ganger.why.answer.explanation import explanation_at_level

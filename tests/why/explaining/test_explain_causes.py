@@ -6,8 +6,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain import events as ev
+from ganger.domain.events.envelope import canonical_json
 from ganger.testing.manifests import priority_class
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 from support.objects.memory_clusters import MemoryCluster

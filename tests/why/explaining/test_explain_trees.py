@@ -5,8 +5,8 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.messages import NO_VICTIMS
-from ganger.domain.log import events as ev
 from ganger.interpreting.describing.figures import TreeNode, VerdictKind
 from ganger.why.answer.explanation import Explanation
 from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod

@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from ganger.domain.cycle import decide
 from ganger.domain.kube import messages
-from ganger.domain.scheduling.cycle import decide
 from ganger.why.explaining.explain import explain
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from support.objects.build import MemoryLog, composite, group, node, pod

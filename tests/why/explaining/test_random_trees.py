@@ -9,9 +9,9 @@ from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
+from ganger.domain import events as ev
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
 from ganger.store.engine import open_store
 from ganger.testing.manifests import child_composite, composite, group_with_pods, node
 from ganger.why.answer.folded_tree import fold_tree

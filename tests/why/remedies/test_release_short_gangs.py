@@ -3,10 +3,10 @@
 import pytest
 
 from ganger.cli.text.why import render_why
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.store.log import EventLog
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.events import SchedulerConfigured
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget

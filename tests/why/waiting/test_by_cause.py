@@ -3,9 +3,9 @@
 import pytest
 
 from ganger.audit.story.story import build_story_page
+from ganger.domain.events import ClusterObserved
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.log.events import ClusterObserved
 from ganger.history.excerpt import Excerpt
 from ganger.interpreting.gpus.cards import CARD
 from ganger.interpreting.observing.observer import Observer

@@ -13,8 +13,8 @@ from typing import Generic, NamedTuple, Self, TypeAlias, TypeVar
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimEntry
+from ganger.domain.events import ClaimPayload, DevicesDeallocated
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.log.events import ClaimPayload, DevicesDeallocated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.volumes.facts import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects

@@ -12,6 +12,7 @@ from typing import NamedTuple, Self, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain import events as ev
 from ganger.domain.devices.allocations import Allocation, dump_allocation
 from ganger.domain.devices.allocator import (
     TIMED_OUT,
@@ -26,10 +27,9 @@ from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.picks import build_claim_allocation
 from ganger.domain.devices.pools import AttributeNames
 from ganger.domain.devices.resource_claims import ClaimConsumer, ClaimedDevices, ResourceClaimFacts
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.nodes.node_columns import Points
 from ganger.domain.nodes.plugins.claims.claim_cycle import (
     FITS,

@@ -9,9 +9,9 @@ from typing import NamedTuple, Self
 
 import numpy as np
 
+from ganger.domain.events import VolumeChosen
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import SelectorTerm
-from ganger.domain.log.events import VolumeChosen
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.node_selection import nodes_matching_term
 from ganger.domain.nodes.plugins.claims.claim_cycle import (

@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 import msgspec
 
 from ganger.domain.errors import BadRequest, FieldError, Invalid
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile, Weights
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.api_types.go_types import TypeFault, WrongTypes, to_plain_json
 from ganger.interpreting.admission.api_types.kube_scheduler import (

@@ -2,10 +2,10 @@
 
 from typing import Any
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.profile import REQUESTED_TO_CAPACITY_RATIO, Profile
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
 from ganger.interpreting.admission.configuration.policy import dump_policy
 

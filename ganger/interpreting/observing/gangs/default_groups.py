@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version_of, group_from_template
-from ganger.domain.log.envelope import canonical_json
 from ganger.interpreting.observing.gangs.gang_members import owner_and_uid_of
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.workloads.trimming.trimmed_objects import (

@@ -8,7 +8,7 @@ import msgspec
 
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER, GANGER_SCHEDULER
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.observing.gangs.leaders import Leader, to_leader
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter

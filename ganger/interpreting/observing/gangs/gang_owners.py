@@ -6,7 +6,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.state.objects import TopologyDomainRequest
+from ganger.domain.objects import TopologyDomainRequest
 from ganger.domain.state.stored_manifests import preferred_topology_in
 from ganger.interpreting.observing.gangs.leaders import (
     FollowerSpec,

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.log.unchecked_names import sanitize_name
+from ganger.domain.events.unchecked_names import sanitize_name
 from ganger.domain.state.stored_manifests import (
     FOLLOWERS,
     MAX_FOLLOWERS,

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import GangerError
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.events.envelope import canonical_json
 from ganger.interpreting.creation.defaults import with_pod_defaults
 from ganger.interpreting.observing.observed_pods import EncodedPod
 from ganger.interpreting.workloads.gang_systems.leaderworkerset import LeaderWorkerSet

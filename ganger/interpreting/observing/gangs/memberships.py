@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.log.unchecked_names import sanitize_name
+from ganger.domain.events.unchecked_names import sanitize_name
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 from ganger.interpreting.workloads.trimming.trimmed_objects import TrimmedPod

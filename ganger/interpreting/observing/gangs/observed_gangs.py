@@ -11,20 +11,20 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.events import (
+    Payload,
+    PodUpdated,
+)
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.unchecked_names import sanitize_name
 from ganger.domain.kube.kinds import (
     POD,
     POD_GROUP,
     WORKLOAD,
     Kind,
 )
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import (
-    Payload,
-    PodUpdated,
-)
-from ganger.domain.log.unchecked_names import sanitize_name
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.domain.state.gating import GANG_NAME
-from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.interpreting.observing.gangs.default_groups import (
     DefaultGroups,
     GroupChange,

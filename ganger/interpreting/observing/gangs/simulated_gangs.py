@@ -12,13 +12,13 @@ from typing import Any
 from msgspec import Raw
 from msgspec.structs import replace
 
+from ganger.domain.events import Payload, PodAdded, PodDeleted, PodUpdated
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.profile import GANGER_SCHEDULER
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodUpdated
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gating import GANG_NAME, gang_label_of
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.observing.gangs.gang_members import owner_and_uid_of

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import POD
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.controllers.add_on_pods import is_add_on_pod
 from ganger.interpreting.workloads.jobs.per_state import once_per_state

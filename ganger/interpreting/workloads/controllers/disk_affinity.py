@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.node_selectors import Requirement, SelectorTerm, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes, prebound_volume

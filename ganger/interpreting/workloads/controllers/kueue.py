@@ -8,8 +8,8 @@ from itertools import accumulate
 from operator import getitem
 from typing import Any, Final
 
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.workloads.controllers.named_queues import named_queues

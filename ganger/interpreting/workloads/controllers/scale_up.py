@@ -11,7 +11,7 @@ from ganger.domain.kube.node_selectors import equals_requirement
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.controllers.autoscaler_signs import autoscalers_with_signs

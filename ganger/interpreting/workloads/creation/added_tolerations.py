@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_toleration
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource

@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
-from ganger.domain.state.objects import TopologyDomainRequest
+from ganger.domain.objects import TopologyDomainRequest
 from ganger.interpreting.workloads.trimming.trimmed_objects import (
     Trimmed,
     TrimmedEvent,

@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.log.unchecked_names import sanitize_name
-from ganger.domain.state.objects import TopologyDomainRequest
+from ganger.domain.events.unchecked_names import sanitize_name
+from ganger.domain.objects import TopologyDomainRequest
 from ganger.interpreting.gpus.fractions import FRACTION, MEMORY
 from ganger.interpreting.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter, SubGroup
 from ganger.interpreting.workloads.reporters.kai import KAI_SCHEDULER

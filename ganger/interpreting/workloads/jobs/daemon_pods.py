@@ -2,8 +2,8 @@
 
 from collections.abc import Hashable, Iterable
 
-from ganger.domain.log.events import PodUpdated, Wait
-from ganger.domain.state.objects import Pod
+from ganger.domain.events import PodUpdated, Wait
+from ganger.domain.objects import Pod
 from ganger.domain.state.pending_daemons import required_node_of
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of

@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterator, Mapping
 from typing import Any, Final
 
-from ganger.domain.log.unchecked_names import sanitize_name
+from ganger.domain.events.unchecked_names import sanitize_name
 from ganger.domain.state.gating import GANG_NAME
 from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.interpreting.workloads.gang_systems.kueue import WORKLOAD_NAME

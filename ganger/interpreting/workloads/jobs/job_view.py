@@ -13,8 +13,8 @@ from ganger.domain.kube.job_indexes import COMPLETION_INDEX
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gating import is_in_gang_of_its_label
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.group_requests import facts_in_cluster
 from ganger.interpreting.workloads.jobs.job_groups import GroupSlot, slot_of

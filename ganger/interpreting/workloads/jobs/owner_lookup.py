@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from ganger.domain.kube.uids import PackedUid
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata

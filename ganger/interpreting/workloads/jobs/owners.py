@@ -8,8 +8,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from ganger.domain.events.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.kube.job_indexes import JOB_UID
-from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.state.stored_manifests import MIRROR
 from ganger.interpreting.workloads.jobs.lasting_kinds import PER_NODE_KINDS
 from ganger.interpreting.workloads.jobs.registry import READERS

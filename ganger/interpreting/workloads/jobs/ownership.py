@@ -10,12 +10,12 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.events import Added, Payload, PodAdded
+from ganger.domain.events.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.log.events import Added, Payload, PodAdded
-from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup

@@ -11,7 +11,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD, find_kind
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.jobs.group_requests import describe_failed_join, facts_in_cluster
 from ganger.interpreting.workloads.jobs.job_groups import put_into_groups
 from ganger.interpreting.workloads.jobs.reader import (

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.failed_conditions import FailedCondition, failed_conditions_of

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.state.wanted_pods import ANY_LABEL, SUMMARY
 from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader
 from ganger.interpreting.workloads.jobs.readers.declared import JobKindReader

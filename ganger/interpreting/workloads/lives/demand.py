@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.events import VerdictObserved
+from ganger.domain.events import VerdictObserved
 from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader, OperatorProgress
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader

@@ -10,11 +10,11 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX
 from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod
+from ganger.domain.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod
 from ganger.domain.state.stored_manifests import ObservedStatus, parse_time_or, read_status
 from ganger.interpreting.findings.stops import FAILURES, StopCause, StopDetail, StopSign
 from ganger.interpreting.workloads.jobs.lasting_kinds import PER_NODE_KINDS

@@ -8,10 +8,10 @@ from operator import attrgetter
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
-from ganger.domain.log import events as ev
+from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.stored_manifests import parse_time_or, read_group, read_metadata
 from ganger.interpreting.findings.stops import Stop
 from ganger.interpreting.job_life import min_pods_of_tree

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.findings.stops import FAILURES, StopDetail, StopSign
 
 LOG_DELAY_US: Final = 2 * SECOND

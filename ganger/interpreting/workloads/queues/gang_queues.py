@@ -4,8 +4,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.quota.gang_queues import (
     ByResource,

@@ -11,7 +11,7 @@ import msgspec
 from ganger.domain.kube.quantities import to_milli
 from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts
 from ganger.domain.kube.times import parse_duration_nanos, parse_rfc3339
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.gpus.cards import CARD
 from ganger.interpreting.gpus.fractions import GpuFraction, parse_gpu_fraction

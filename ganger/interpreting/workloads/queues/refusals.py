@@ -8,8 +8,8 @@ import re
 from functools import lru_cache
 from typing import Final
 
-from ganger.domain.log.events import VerdictObserved
-from ganger.domain.state.objects import StatusCondition
+from ganger.domain.events import VerdictObserved
+from ganger.domain.objects import StatusCondition
 from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
 from ganger.interpreting.workloads.reporters.kai import is_gated_by_queue
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.objects import DISRUPTION_TARGET, POD_SCHEDULED, TERMINAL_PHASES, Pod
+from ganger.domain.objects import DISRUPTION_TARGET, POD_SCHEDULED, TERMINAL_PHASES, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.failed_conditions import (
     FailedCondition,

@@ -9,10 +9,10 @@ from typing import Final
 import msgspec
 
 from ganger.domain.errors import FieldError
+from ganger.domain.events import Payload, SchedulerConfigured
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
-from ganger.domain.log.events import Payload, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.trimming.declaration import ReadKind, fields
 

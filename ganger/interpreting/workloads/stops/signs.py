@@ -11,9 +11,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     Event,
     ObjectObserved,
     PodDeleted,
@@ -21,7 +19,9 @@ from ganger.domain.log.events import (
     PodUpdated,
     VerdictObserved,
 )
-from ganger.domain.state.objects import DISRUPTION_TARGET
+from ganger.domain.kube.messages import PREEMPTED
+from ganger.domain.kube.times import SECOND
+from ganger.domain.objects import DISRUPTION_TARGET
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.findings.stops import StopCause, StopDetail, StopSign
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection

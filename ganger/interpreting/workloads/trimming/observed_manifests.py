@@ -8,6 +8,7 @@ import msgspec
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.alpha_groups import VERSION_ANNOTATION, to_stored_version
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
@@ -17,7 +18,6 @@ from ganger.domain.kube.kinds import (
     VOLUME_KINDS,
     Kind,
 )
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import (
     SYSTEM_ANNOTATION,
     read_disruption_budget,

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.messages import PREEMPTED, scheduler_in_disruption_text
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.state.objects import DISRUPTION_TARGET, POD_SCHEDULED
+from ganger.domain.objects import DISRUPTION_TARGET, POD_SCHEDULED
 from ganger.interpreting.workloads.trimming.trimmed_objects import TrimmedCondition, TrimmedEvent, TrimmedPod
 
 EVENT: Final = "Event"

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS, to_int64_or_text
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.quota.answers import FitGrade, FlavorGrade
 from ganger.interpreting.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
 from ganger.interpreting.workloads.read_kinds.kueue import RESOURCE_FLAVOR

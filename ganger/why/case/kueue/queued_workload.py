@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.quota.admission import AdmissionPredictor
 from ganger.interpreting.quota.answers import (

@@ -10,9 +10,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.arrivals import LaterArrivals
 from ganger.interpreting.describing.contention import overtakes
 from ganger.interpreting.quota.answers import ResourceGrade

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest

@@ -1,8 +1,8 @@
 """Determines which running jobs end by themselves."""
 
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.deadlines import latest_deadline
-from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.pod_ends import will_end
 from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS, readers_in

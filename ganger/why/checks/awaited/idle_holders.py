@@ -9,7 +9,7 @@ from typing import Final
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP

@@ -8,7 +8,7 @@ from msgspec import structs
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.wording import by_count
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.commands import kubectl, kubectl_delete
 from ganger.interpreting.findings.edits import DeleteObject, Edit

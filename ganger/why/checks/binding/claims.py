@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import STORAGE_CLASS
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts

@@ -5,8 +5,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.objects import Pod
 from ganger.domain.state.conditions import was_binding_refused
-from ganger.domain.state.objects import Pod
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy
 from ganger.interpreting.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy

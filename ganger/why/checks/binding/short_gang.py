@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Stage
 from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case

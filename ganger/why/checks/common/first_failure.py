@@ -3,7 +3,7 @@
 from itertools import takewhile
 
 from ganger.domain.kube.phrase import Phrase, Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
 from ganger.interpreting.findings.stops import FAILURES, Stop
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status

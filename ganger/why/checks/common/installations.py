@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 from ganger.advising.unread_objects import is_pod_list_trustworthy
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.operators import WATCHED, looks_like_operator
 from ganger.interpreting.workloads.jobs.per_state import once_per_state

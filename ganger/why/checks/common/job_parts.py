@@ -6,7 +6,7 @@ from operator import getitem
 from typing import Any, Final
 
 from ganger.domain.kube.phrase import Phrase, Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.findings.commands import kubectl_on_object, kubectl_set_field
 from ganger.interpreting.findings.edits import ChangeObject, Manifest

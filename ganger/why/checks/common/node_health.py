@@ -8,8 +8,8 @@ from ganger.advising.unread_objects import deleted_nodes_with_pods
 from ganger.domain.kube import node_facts
 from ganger.domain.kube.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.objects import Pod
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Fix, Quoted, Remedy

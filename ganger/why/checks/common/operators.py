@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Phrase, Private, Ref
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym

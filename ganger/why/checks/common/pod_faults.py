@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.interpreting.workloads.jobs.job_view import JobView

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Finding, Fix, Quoted, Remedy, Stage

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.controllers.node_pools import read_node_pools

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Configure

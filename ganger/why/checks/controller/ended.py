@@ -5,11 +5,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.events import ObjectGone
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.log.events import ObjectGone
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.history import newest_event_of
 from ganger.interpreting.describing.stop_words import describe_stop
 from ganger.interpreting.findings.codes import Code

@@ -7,7 +7,7 @@ from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic

@@ -7,10 +7,10 @@ from itertools import islice
 from operator import is_
 from typing import Final, NamedTuple
 
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.wait import MAX_LISTED_JOBS
 from ganger.interpreting.creation.containers import Json

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.times import LATEST, rfc3339
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Manifest
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage

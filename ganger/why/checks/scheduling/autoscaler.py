@@ -10,7 +10,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Private, Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Refusal, Remedy
 from ganger.interpreting.workloads.controllers.autoscaler_signs import is_autoscaler_pod

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.advising.scheduler_verdicts import find_scheduler_refusal
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.findings.shortage import NodeShortage

@@ -4,8 +4,8 @@ Only its own log marks these Pods (`state/pending_daemons.py`). So they are mark
 """
 
 from ganger.domain.kube.profile import GANGER_SCHEDULER
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods
-from ganger.domain.state.objects import Pod
 from ganger.interpreting.workloads.jobs.daemon_pods import daemon_wait_events
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case

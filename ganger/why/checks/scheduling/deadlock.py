@@ -14,7 +14,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding

@@ -5,9 +5,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.events import BINDING_REFUSED
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, compress_names, first_few
-from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.state.conditions import was_binding_refused

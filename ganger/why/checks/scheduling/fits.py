@@ -12,8 +12,8 @@ from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_nee
 from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP
 from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.objects import Pod
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
-from ganger.domain.state.objects import Pod
 from ganger.interpreting.describing.figures import FITS_NOW, CauseKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Stage

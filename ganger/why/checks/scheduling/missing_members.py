@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Group
+from ganger.domain.objects import Group
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.jobs.job_view import group_named_by_templates
 from ganger.interpreting.workloads.jobs.reader import JobPart

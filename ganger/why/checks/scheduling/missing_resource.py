@@ -9,7 +9,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import ASSUMED_VICTIMS, may_have_other_victims
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import count_noun
+from ganger.domain.objects import POD_GROUP, Pod
+from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
-from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.state.queue import LastOutcome
 from ganger.interpreting.describing.figures import CauseKind, VerdictKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy

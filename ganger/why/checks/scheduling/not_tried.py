@@ -9,8 +9,8 @@ from ganger.domain.kube.alpha_groups import WORKLOAD_OF_PODS_VERSION
 from ganger.domain.kube.kinds import POD, WORKLOAD
 from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import OWN_PLUGIN, Lane
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall, describe_next_attempt
 from ganger.interpreting.findings.codes import Code

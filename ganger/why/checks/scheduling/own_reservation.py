@@ -9,6 +9,8 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, RefList
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, explain_no_hold
@@ -16,8 +18,6 @@ from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPur
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return_window_end
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom

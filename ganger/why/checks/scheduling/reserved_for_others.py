@@ -2,14 +2,16 @@
 
 from collections.abc import Iterable, Iterator
 
+from ganger.domain.events.scheduler_version import predates_logged_holds
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
-from ganger.domain.log.scheduler_version import predates_logged_holds
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
+from ganger.domain.objects import Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
@@ -19,8 +21,6 @@ from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
 from ganger.interpreting.findings.codes import Code

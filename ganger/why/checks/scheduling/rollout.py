@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_patch
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest

@@ -13,7 +13,7 @@ from ganger.advising.not_judged import (
 )
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.describing.figures import FITS_NOW, CauseKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall
 from ganger.interpreting.findings.codes import Code, Trait, codes_with

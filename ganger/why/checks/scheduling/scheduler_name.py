@@ -12,7 +12,7 @@ from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few, format_pod_names
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Manifest

@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import CSI_DRIVER, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.pod_affinity import counts_for_spread, term_selects_peer
 from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.attaching import attaches_to_one_node
 from ganger.interpreting.findings.codes import Code

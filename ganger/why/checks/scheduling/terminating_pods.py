@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
 from ganger.domain.kube.wording import by_count
+from ganger.domain.objects import Pod
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.findings.codes import Code

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.interpreting.describing.figures import CauseKind, VerdictKind
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.edits import Edit, RecreateObjects, Rewrite

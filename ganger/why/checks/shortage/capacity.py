@@ -17,7 +17,7 @@ from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.shortage import Horizon, NodesWithTrait
 from ganger.interpreting.findings.shortage_resources import is_unlisted
 from ganger.why.checks.shortage.unlisted import UnlistedResources

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.policies import group_to_try_for
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.shortage import Choice, GangPart
 from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements

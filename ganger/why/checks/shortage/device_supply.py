@@ -28,8 +28,8 @@ from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
+from ganger.domain.objects import Pod
 from ganger.domain.state.claims.gpu_claims import gpu_device_classes
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
 from ganger.interpreting.findings.shortage import NodesWithTrait

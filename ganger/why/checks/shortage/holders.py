@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.contention import pod_start_time
 from ganger.interpreting.findings.quota_shortage import QuotaShortage

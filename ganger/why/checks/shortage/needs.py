@@ -9,7 +9,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.node_columns import AmountArray, Rows
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.shortage import GangPart, Horizon
 from ganger.why.checks.shortage.capacity import NodeCapacity, request_of, requests_of
 from ganger.why.checks.shortage.demand import GroupDemand, PodSet, kind_of, smallest_shape

@@ -9,10 +9,10 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.objects import POD_GROUP, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, blocking_preemptors
 from ganger.domain.scheduling.policies import policy_of
-from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding

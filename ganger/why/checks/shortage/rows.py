@@ -17,7 +17,7 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import ClusterFacts
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
 from ganger.interpreting.findings.shortage_resources import amount_with_name, is_devices, is_host_port
 from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements

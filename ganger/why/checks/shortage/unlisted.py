@@ -15,7 +15,7 @@ from ganger.domain.kube.host_ports import HostPort, ports_conflict
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import AmountArray, NodeColumns
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.shortage import Horizon, NodesWithTrait
 from ganger.interpreting.findings.shortage_resources import host_port_resource

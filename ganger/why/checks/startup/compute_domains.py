@@ -12,7 +12,7 @@ from typing import Final
 
 from ganger.domain.kube.kinds import RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.phrase import Private, Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
 from ganger.interpreting.findings.finding import Fix, Quoted, Remedy

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.describing.stop_words import RESTARTED_BY_RULE, describe_stop
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl

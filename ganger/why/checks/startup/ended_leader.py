@@ -8,7 +8,7 @@ from msgspec import structs
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Phrase, Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic

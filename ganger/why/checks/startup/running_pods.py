@@ -7,7 +7,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.finding import Effect, Finding, Topic
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status, unready_since
 from ganger.interpreting.workloads.reporters.kubelet import ContainerReport, container_reports

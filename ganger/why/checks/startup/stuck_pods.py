@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.finding import Effect, Finding, Quoted
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.interpreting.workloads.reporters.kubelet import (

@@ -9,7 +9,7 @@ from ganger.domain.kube.taints import Toleration
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.taint_toleration import describe_untolerated_taints
 from ganger.domain.nodes.pods_that_fit import NodeRoom
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.why.explaining.misfits.nearly_suitable import (

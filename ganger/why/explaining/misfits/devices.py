@@ -16,11 +16,11 @@ from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse, NotSelec
 from ganger.domain.devices.picks import device_view_for_selectors
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PublishedDevice
+from ganger.domain.events import ShapeFinding
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.phrase import RefList, phrase
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
-from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import run_filters
 from ganger.domain.nodes.plugins.claims.dynamic_resources import (
@@ -30,8 +30,8 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import (
 )
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
+from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 from ganger.interpreting.describing.figures import CauseKind

@@ -12,13 +12,13 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
+from ganger.domain.events import NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.phrase import Phrase, RefList
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import by_count
-from ganger.domain.log.events import NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import all_filter_verdicts
 from ganger.domain.nodes.node_columns import NO_DOMAIN, AmountArray, Mask
@@ -31,11 +31,11 @@ from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.nodes.pods_that_fit import NodeRoom, count_pods_that_fit_per_node
 from ganger.domain.nodes.topology_counts import relevant_topology_counts
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.gpu.reservation import apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
 from ganger.interpreting.describing.figures import CauseKind

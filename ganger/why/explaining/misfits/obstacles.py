@@ -5,14 +5,14 @@ Each filter plugin has its own sentences.
 
 from collections.abc import Iterator
 
+from ganger.domain.events import ShapeFinding
 from ganger.domain.kube.phrase import Phrase, phrase
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.why.explaining.misfits.devices import device_obstacles

@@ -6,6 +6,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
+from ganger.domain.events import NodeReason, ShapeFinding
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, STORAGE_CLASS
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import SelectorTerm, term_text
@@ -14,7 +15,6 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import MEMORY
 from ganger.domain.kube.wording import by_count, count_noun, first_few
-from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     NodeVolumeLimits,
@@ -34,7 +34,7 @@ from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE,
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated, never_read_kinds
 from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts, VolumeFacts, VolumeNeeds

@@ -7,16 +7,16 @@ several, or if none does, the order is that of `_CAUSE_RANKS`, after a cause tha
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from ganger.domain.events import NodeReason, ShapeFinding
 from ganger.domain.kube.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS, insufficient_text
 from ganger.domain.kube.wording import by_count, compress_names, first_few
-from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.inter_pod_affinity import EXISTING_ANTI_AFFINITY
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_still_in_force
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED
 from ganger.interpreting.describing.figures import CauseKind

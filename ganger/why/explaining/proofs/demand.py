@@ -9,12 +9,12 @@ import numpy as np
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry, pods_to_try
 from ganger.domain.scheduling.placements import RunningMember, candidate_domains
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 

@@ -15,12 +15,12 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.group_tree import schedule_tree
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.proofs.demand import PlacementNeed, placement_need_of
 

@@ -3,9 +3,9 @@
 from typing import NamedTuple
 
 from ganger.domain.errors import PluginError
+from ganger.domain.objects import Group
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers, irreplaceable_members
-from ganger.domain.state.objects import Group
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import PodPlacement
 from ganger.why.explaining.proofs.exhaustive_search import (

@@ -18,10 +18,10 @@ from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import Mask, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import relevant_topology_counts
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.reservation import apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.placements import UndeterminedDomain
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.proofs.demand import PlacementNeed, placement_need_of
 

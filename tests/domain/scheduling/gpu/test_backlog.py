@@ -8,13 +8,13 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.cycle import next_decision_time
+from ganger.domain.events import PodUpdated, Wait
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodUpdated, Wait
+from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.capacity_bound import CapacityBound
-from ganger.domain.scheduling.cycle import next_decision_time
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, order
 from ganger.domain.scheduling.gpu.contenders import earliest_hold_time, hold_order_key, may_hold_nodes_now
-from ganger.domain.state.queue import Entity
 from ganger.testing.manifests import node, topology_constraint
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.suite.rounds import rounds

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.domain.scheduling.gpu import cheapest_victims
 from ganger.testing.manifests import budget, composite, node, priority_class, topology_constraint
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes

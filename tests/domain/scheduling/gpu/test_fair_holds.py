@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.log.events import HoldPaused
+from ganger.domain.events import HoldPaused
 from ganger.domain.scheduling.gpu.holds import NoHoldReason, explain_no_hold
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 

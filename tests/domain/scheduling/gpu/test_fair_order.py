@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.cycle import decide_for
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.cycle import decide_for
+from ganger.domain.queue.queue import Lane, LastOutcome
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.scheduling.gpu.retry import attempt_has_effect, next_decision
 from ganger.domain.scheduling.policies import policy_of
-from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.interpreting.describing.next_try import queue_position
 from ganger.interpreting.describing.queue_listing import list_queue

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.domain.scheduling import group_tree
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.testing.manifests import group, node, pod

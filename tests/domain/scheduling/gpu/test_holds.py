@@ -2,9 +2,9 @@
 
 import pytest
 
+from ganger.domain.cycle import next_decision_time
+from ganger.domain.events import BindingFailed, NodesHeld
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import BindingFailed, NodesHeld
-from ganger.domain.scheduling.cycle import next_decision_time
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.holds import NoHoldReason, explain_no_hold
 from ganger.domain.scheduling.gpu.reservations import active_reservations

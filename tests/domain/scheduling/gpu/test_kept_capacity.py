@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.interpreting.workloads.jobs.job_kind import read_job_kind
 from ganger.interpreting.workloads.jobs.readers.declared import JobKindReader

@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.log import events as ev
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.objects.services import observe, replica
 

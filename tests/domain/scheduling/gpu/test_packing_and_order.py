@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.log import events as ev
+from ganger.domain import events as ev
 from ganger.testing.manifests import configuration, group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 

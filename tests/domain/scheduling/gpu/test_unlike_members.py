@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain import events as ev
 from ganger.domain.kube.messages import NEEDED_MEMBER
-from ganger.domain.log import events as ev
 from ganger.testing.manifests import node
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from ganger.domain.events import ClusterObserved, Event, NotUnderstood, Payload
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log.events import ClusterObserved, Event, NotUnderstood, Payload
-from ganger.domain.state.reducer import fold
+from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.interpreting.workloads.needed_kinds import is_needed_kind

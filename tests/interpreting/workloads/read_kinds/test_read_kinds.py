@@ -8,8 +8,8 @@ from io import BytesIO
 import pytest
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import NotUnderstood, ObjectGone, ObjectObserved
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import NotUnderstood, ObjectGone, ObjectObserved
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.observing.journal import Journal

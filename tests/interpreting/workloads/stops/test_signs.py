@@ -7,9 +7,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from ganger.domain.events import Event, ObjectObserved
 from ganger.domain.kube.kinds import EVENT
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import Event, ObjectObserved
 from ganger.interpreting.describing.stop_words import describe_detail
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.interpreting.workloads.lives.pod_life import PodLife

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
 from ganger.interpreting.workloads.jobs.operators import WATCHED, watched_namespaces
 from ganger.interpreting.workloads.jobs.reader import (

@@ -11,7 +11,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX, JOB_NAME, count_indexes
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
+from ganger.domain.objects import DISRUPTION_TARGET, Pod
 from ganger.interpreting.admission import faults
 from ganger.interpreting.workloads.jobs.group_requests import (
     BLOCK_OF_PODS,

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.jobs.job_kind import (
     EACH_ITEM,

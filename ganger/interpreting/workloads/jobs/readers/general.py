@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.interpreting.workloads.jobs.reader import (
     UNKNOWN_CONTROLLER,

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.jobs.group_requests import (
     BLOCK_OF_JOBS,
     BLOCK_OF_PODS,

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.jobs.group_requests import (
     BLOCK_OF_JOBS,
     BLOCK_OF_PODS,

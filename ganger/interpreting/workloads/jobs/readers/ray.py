@@ -7,7 +7,7 @@ from typing import Any, Final
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.interpreting.admission import faults
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
 from ganger.interpreting.workloads.jobs.reader import (

@@ -11,7 +11,7 @@ from typing import Any, Final
 from ganger.domain.kube.api_history import RUNTIME
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.objects import Pod
+from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.interpreting.workloads.jobs.reader import GroupRequest, JobChild, JobFacts, JobReader, PodRole

@@ -30,27 +30,16 @@ from sys import intern
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain import events as ev
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.messages import GATED_MESSAGE, PREEMPTED
 from ganger.domain.kube.times import EARLIEST, SECOND, rfc3339
 from ganger.domain.kube.uids import pack_uid
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json
 from ganger.domain.nodes.plugins.claims.claim_cycle import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import existing_extended_claims
-from ganger.domain.state import queueing_hints as hints
-from ganger.domain.state.asks import refused_request_of
-from ganger.domain.state.claims.claim_changes import manifest_after_change, reapply_unconfirmed_choice
-from ganger.domain.state.conditions import (
-    incomplete_tree_condition,
-    is_incomplete_condition_due,
-    set_failed_binding_condition,
-)
-from ganger.domain.state.daemon_nominations import update_daemon_nominations
-from ganger.domain.state.gpu import fold as gpu
-from ganger.domain.state.member_priority import new_member_sets_priority, with_member_priority
-from ganger.domain.state.objects import (
+from ganger.domain.objects import (
     DISRUPTION_TARGET,
     POD_GROUP,
     POD_SCHEDULED,
@@ -64,7 +53,18 @@ from ganger.domain.state.objects import (
     StoredObject,
     scheduled_condition,
 )
-from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
+from ganger.domain.queue.queue import ChangeKind, Entity, LastOutcome
+from ganger.domain.state import queueing_hints as hints
+from ganger.domain.state.asks import refused_request_of
+from ganger.domain.state.claims.claim_changes import manifest_after_change, reapply_unconfirmed_choice
+from ganger.domain.state.conditions import (
+    incomplete_tree_condition,
+    is_incomplete_condition_due,
+    set_failed_binding_condition,
+)
+from ganger.domain.state.daemon_nominations import update_daemon_nominations
+from ganger.domain.state.gpu import fold as gpu
+from ganger.domain.state.member_priority import new_member_sets_priority, with_member_priority
 from ganger.domain.state.read_objects import drop_object, put_object
 from ganger.domain.state.requeueing import (
     entity_backoff_end,

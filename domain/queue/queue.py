@@ -29,9 +29,9 @@ import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.demand_classes import DemandClasses
-from ganger.domain.state.objects import copy_records
-from ganger.domain.state.refused_entities import (
+from ganger.domain.objects import copy_records
+from ganger.domain.queue.demand_classes import DemandClasses
+from ganger.domain.queue.refused_entities import (
     NAMESPACE,
     MinimumDemand,
     NamespaceQueues,

@@ -4,9 +4,9 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
+from ganger.domain.events.decision_events import GroupFinding, PreemptionFinding, ShapeFinding
+from ganger.domain.events.envelope import Fact
 from ganger.domain.kube.version_rules import ClusterVersion, Evidence
-from ganger.domain.log.decision_events import GroupFinding, PreemptionFinding, ShapeFinding
-from ganger.domain.log.envelope import Fact
 
 Keep: TypeAlias = Literal["scheduling", "all"]
 """The fields of observed objects that a log stores: those that scheduling reads, or all authored ones."""

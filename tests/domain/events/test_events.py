@@ -6,10 +6,10 @@ import msgspec
 import pytest
 from hypothesis import given
 
-from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical_json, decode_line, encode_line
-from ganger.domain.log.events import PAYLOADS, Event, Fact, ObjectPayload, Payload, kind_of, subjects_of_event
-from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
+from ganger.domain import events as ev
+from ganger.domain.events import PAYLOADS, Event, Fact, ObjectPayload, Payload, kind_of, subjects_of_event
+from ganger.domain.events.envelope import canonical_json, decode_line, encode_line
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from support.objects.build import event_for_manifest, group, node, pod
 from support.objects.strategies import logs
 

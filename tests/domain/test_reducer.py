@@ -5,15 +5,15 @@ from collections.abc import Callable
 import pytest
 from msgspec import Raw, structs
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import Event
 from ganger.domain.kube.messages import GATED_MESSAGE
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.events import Event
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.objects import StatusCondition
-from ganger.domain.state.queue import Lane, LastOutcome
-from ganger.domain.state.reducer import REDUCERS, fold
+from ganger.domain.objects import StatusCondition
+from ganger.domain.queue.queue import Lane, LastOutcome
+from ganger.domain.reducer import REDUCERS, fold
 from ganger.domain.state.state import State
 from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
 

@@ -12,9 +12,9 @@ from typing import Any
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Draft, Writers, canonical_json, decode_line
-from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Payload, subjects_of_event
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.events import PAYLOADS, VERSIONS, Event, Payload, subjects_of_event
+from ganger.domain.events.envelope import Draft, Writers, canonical_json, decode_line
+from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
 
 _Finding = dict[str, Any]
 _REFUSED = ("unschedulable", "waitingOnPreemption")

@@ -18,11 +18,11 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.devices.resource_claims import ClaimEntry
+from ganger.domain.events import Deletion, Wait
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import PackedUid, unpack_uid
-from ganger.domain.log.events import Deletion, Wait
 from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimStatuses, ContainerRequest, ExtendedClaim
 from ganger.domain.volumes.facts import VolumeNeeds
 

@@ -10,11 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Raw
 
+from ganger.domain import reducer
+from ganger.domain.events import PodBound, PodGroupDeleted, PodUpdated
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodBound, PodGroupDeleted, PodUpdated
-from ganger.domain.state import reducer
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.reducer import fold
+from ganger.domain.objects import Pod
+from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.testing.strategies import memory_clusters

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_int64_or_text
-from ganger.domain.state.refused_entities import NAMESPACE, EntityQueue, MinimumDemand, SortKey
+from ganger.domain.queue.refused_entities import NAMESPACE, EntityQueue, MinimumDemand, SortKey
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 

@@ -1,9 +1,9 @@
 """The cycle: from a State and a moment to one decision. Sources: kube-scheduler 1.37; KEP-4671."""
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
+from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
 

@@ -5,11 +5,11 @@ import pytest
 from hypothesis import given
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.events import PAYLOADS, VERSIONS, Event, Fact, GroupAttempted, SchedulerConfigured
+from ganger.domain.events.envelope import Draft, canonical_json, encode_line
+from ganger.domain.events.upcasters import EVENT_READER, UPCASTERS, EventReader, encode_event_for_append
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
-from ganger.domain.log.envelope import Draft, canonical_json, encode_line
-from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Fact, GroupAttempted, SchedulerConfigured
-from ganger.domain.log.upcasters import EVENT_READER, UPCASTERS, EventReader, encode_event_for_append
 from support.objects.build import event_for_manifest, node
 from support.objects.strategies import logs
 

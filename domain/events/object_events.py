@@ -5,7 +5,7 @@ from typing import TypeAlias
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.log.envelope import Fact
+from ganger.domain.events.envelope import Fact
 
 
 class Deletion(Fact, frozen=True, kw_only=True):

@@ -6,11 +6,11 @@ from typing import TypeAlias
 
 import msgspec
 
+from ganger.domain.events.envelope import Fact
+from ganger.domain.events.object_events import ResourceClaimAdded
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, GANGER_SCHEDULER, Profile
 from ganger.domain.kube.resources import Amount
-from ganger.domain.log.envelope import Fact
-from ganger.domain.log.object_events import ResourceClaimAdded
 
 FILTER_FAILED = "filter"
 

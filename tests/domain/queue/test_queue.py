@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.domain import events as ev
+from ganger.domain.cycle import decide
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.backoff import backoff_end_time, backoff_us
-from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
+from ganger.domain.queue.backoff import backoff_end_time, backoff_us
+from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
 from ganger.domain.state.snapshots.codec import copy_state
 from support.objects.build import MemoryLog, event_for_manifest, group, key_of, node, pod
 from support.objects.memory_clusters import MemoryCluster, entities_with_missed_retry

@@ -25,12 +25,7 @@ from functools import partial
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube import messages as texts
-from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.decision_events import findings_digest
-from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import (
+from ganger.domain.events import (
     ClaimPayload,
     DevicesDeallocated,
     GroupAttempted,
@@ -45,9 +40,16 @@ from ganger.domain.log.events import (
     ResourceClaimAdded,
     ShapeFinding,
 )
-from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.domain.events.decision_events import findings_digest
+from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.scheduler_version import SCHEDULER
+from ganger.domain.kube import messages as texts
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
+from ganger.domain.objects import POD_GROUP, Pod
+from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.gang import UnfitMembers
@@ -66,8 +68,6 @@ from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import Policy, PreemptionResult, Rerun
 from ganger.domain.scheduling.preemption import preempt_for_group, preempt_for_pod
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 
 

@@ -13,11 +13,11 @@ from typing import TypeAlias, get_args
 
 import msgspec
 
-from ganger.domain.log.decision_events import *
-from ganger.domain.log.envelope import Fact as Fact
-from ganger.domain.log.envelope import Writers
-from ganger.domain.log.object_events import *
-from ganger.domain.log.observed_events import *
+from ganger.domain.events.decision_events import *
+from ganger.domain.events.envelope import Fact as Fact
+from ganger.domain.events.envelope import Writers
+from ganger.domain.events.object_events import *
+from ganger.domain.events.observed_events import *
 
 Payload: TypeAlias = (
     ObjectPayload

@@ -1,1 +1,0 @@
-"""The events of a log, their canonical lines, and upcasters for older versions. Start with `events.py`."""
