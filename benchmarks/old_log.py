@@ -26,8 +26,8 @@ from benchmarks.schedule import LEASE
 from benchmarks.startup import GANGER, Usage, usage_of
 from benchmarks.workbench import cpu_s, peak_mib, serving
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.retention import PRUNES_PER_RETENTION
 from ganger.history.timeline import DAY
-from ganger.replay.exporting.retention import PRUNES_PER_RETENTION
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.caches import MAX_LAG_EVENTS
 from ganger.store.engine import open_store

@@ -19,7 +19,7 @@ from benchmarks.old_log import PAGES
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS
 from benchmarks.workbench import cpu_s, serving
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.report.caches import build_caches
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog

@@ -18,9 +18,9 @@ from ganger.api.routers.log import NDJSON
 from ganger.api.schemas import Head, openapi_responses
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import NotFound
+from ganger.exporting.log_window import align_range_to_batches, build_start_with_older_events
+from ganger.exporting.window_edges import window_edge_warnings
 from ganger.history.times.moments import MOMENT_FORMS
-from ganger.replay.exporting.log_window import align_range_to_batches, build_start_with_older_events
-from ganger.replay.exporting.window_edges import window_edge_warnings
 from ganger.store.files.archive import head_and_export_lines
 from ganger.store.verify import verify_log_start
 

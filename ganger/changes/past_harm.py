@@ -15,7 +15,7 @@ from bisect import bisect_right
 from hashlib import sha256
 from typing import Final, TypeVar, cast
 
-from ganger.record.logged_gaps import read_gaps_split_by_kind
+from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.log import EventLog
 from ganger.why.bounded_store import BoundedStore

@@ -10,11 +10,11 @@ from ganger.cli.console import escape_to_one_line
 from ganger.cli.source.flags import add_source_to_hints
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import rfc3339
+from ganger.exporting.validate_log import validate_log
 from ganger.questions.archives import rereadable_path
 from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.open_cluster import build_caches_or_warn, open_log
 from ganger.questions.settings import Settings
-from ganger.replay.exporting.validate_log import validate_log
 from ganger.replay.replay import ArchivedLog
 from ganger.store.damage_marks import Damage, describe_range
 from ganger.store.errors import BadArchive

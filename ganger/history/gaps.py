@@ -12,9 +12,9 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.state import State
+from ganger.history.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.history.times.present import OVERDUE_US
 from ganger.interpreting.describing.event_summaries import describe_watch_gap
-from ganger.record.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.store.errors import DamagedEvent, describe_harmful_damage
 from ganger.store.log import EventLog
 from ganger.store.skipped_damage import skipped_events, skipping_damage

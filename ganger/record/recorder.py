@@ -28,6 +28,7 @@ from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.kube.kinds import POD, SCHEDULING
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.version_rules import ClusterVersion
+from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.interpreting.observing.observer import Observation
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.interpreting.workloads.jobs.registry import readers_in
@@ -55,7 +56,6 @@ from ganger.record.change_sorter import TICK_S, ChangeSorter
 from ganger.record.clock_check import ClockCheck
 from ganger.record.gaps import MIN_GAP_US, SETTLE_US, GapTracker
 from ganger.record.handover import SchedulerHook, require_no_scheduler, role_change_events
-from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.record.obstacles import CATCHING_UP, Obstacle, obstacle_from_error
 from ganger.record.progress import RecorderProgress
 from ganger.record.reflector import describe_missing_rbac_rule

@@ -21,13 +21,13 @@ from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.state.state import State
+from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.interpreting.observing.journal import Journal, JournaledDict
 from ganger.interpreting.observing.observed_writers import find_writers
 from ganger.interpreting.observing.observer import ObjectName, Observation, Observer, deletion_observation
 from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.read_scope import scope_of
 from ganger.record.arrivals import Scope
-from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.recorder_pages import RecorderResumeState
 from ganger.worker.cluster import Cluster
 

@@ -15,9 +15,9 @@ from ganger.domain.events import Payload
 from ganger.domain.events.observed_events import VerdictObserved
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
+from ganger.exporting.redact import STREAM, CannotRedact, build_redactor
 from ganger.interpreting.observing.read_redactor import ReadRedactor
 from ganger.interpreting.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
-from ganger.replay.exporting.redact import STREAM, CannotRedact, build_redactor
 from ganger.reproduce.answers import answer_of_dump, culprits_of, open_dump
 from ganger.reproduce.objects import dump_of
 from ganger.reproduce.reproduce import answer_to_reproduce, require_answer

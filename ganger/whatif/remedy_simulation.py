@@ -16,13 +16,13 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
+from ganger.exporting.log_window import batch_boundary_after
 from ganger.history.timeline import ResourceInTime
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.describing.figures import LogMoment, format_subject
 from ganger.interpreting.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
-from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.whatif.forking.forks import attempt_schedule_of, create_forks, run_forks_in_lockstep
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder
 from ganger.whatif.forking.outcomes import WhatIfPart

@@ -19,6 +19,7 @@ from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.kube.kinds import NAMESPACE, NODE
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.state import State
+from ganger.exporting.log_window import batch_boundary_after
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
 from ganger.history.times.present import present_time
@@ -26,7 +27,6 @@ from ganger.interpreting.admission.configuration.write import CONFIGURATION
 from ganger.interpreting.describing.figures import LogMoment
 from ganger.interpreting.findings.repeats import mark_repeats
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
-from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.log import EventLog

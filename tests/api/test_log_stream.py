@@ -9,7 +9,7 @@ from sqlalchemy import make_url
 
 from ganger.api.clusters import Clusters
 from ganger.api.log_stream import LogGrowthWaiter, stream_sse_events
-from ganger.replay.exporting.log_window import build_start_with_older_events
+from ganger.exporting.log_window import build_start_with_older_events
 from ganger.store.engine import Store, open_store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log

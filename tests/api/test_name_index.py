@@ -6,7 +6,7 @@ import pytest
 
 from ganger.api.tenants.names import WORD_BURST, WORDS_PER_EVENT, BoundedWordSet, NameIndex
 from ganger.api.tenants.read_names import ReadNames
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
 from support.objects.build import node, pod

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from ganger.api.access import AccessPolicy, PathRight, list_pods_right
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from support.objects.build import node, pod
 from support.running.advising import NO_CPU, Advising, refused
 from support.running.api_world import GANGER_V1

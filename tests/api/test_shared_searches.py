@@ -17,7 +17,7 @@ from ganger.changes.listing import list_changes
 from ganger.cli.source.client import Client
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.testing.manifests import node, pod
 from ganger.worker.cycle_worker import Worker
 from support.pages.html_pages import Page

@@ -7,8 +7,8 @@ from ganger.changes.listing import ChangesSearch, list_changes
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.retention import prune
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals import search_budget
 from support.commands.cli_world import Ganger

@@ -11,9 +11,9 @@ from ganger.changes.listing import list_changes
 from ganger.changes.past_harm import PastHarm
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.retention import prune
 from ganger.history import stops
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals import search_budget
 from ganger.worker.clocks import VirtualClock

@@ -7,9 +7,9 @@ import pytest
 from ganger.changes.listing import list_changes
 from ganger.domain.kube.kinds import DEVICE_TAINT_RULE
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.retention import prune
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.reporters.disruptions import NODE_SHUTDOWN_MESSAGE
-from ganger.replay.exporting.retention import prune
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.questions.creating import spec_of

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import prune_in_background
+from ganger.exporting.retention import prune_in_background
 from ganger.worker.clocks import SystemClock, wall_us
 from ganger.worker.cluster import Cluster
 from support.objects.build import node

@@ -6,11 +6,11 @@ import pytest
 
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.phrase import Ref
+from ganger.exporting.retention import prune
 from ganger.history.lasting_changes import read_changes
 from ganger.history.recent_versions import RecentVersions
 from ganger.interpreting.describing.field_changes import changed_fields, undo_field
 from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, Blame
-from ganger.replay.exporting.retention import prune
 from ganger.testing.manifests import configuration, group, node, pod, priority_class
 from ganger.why.blame.operations import lasting_changes
 from ganger.why.case.case import NO_JOB, Case

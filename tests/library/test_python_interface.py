@@ -17,8 +17,8 @@ import yaml
 import ganger as library
 from ganger.cli import console
 from ganger.domain.events import GroupAttempted
+from ganger.exporting.retention import prune
 from ganger.questions.notes import set_display
-from ganger.replay.exporting.retention import prune
 from ganger.testing import ClusterMachine
 from ganger.testing.manifests import configuration, node
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig

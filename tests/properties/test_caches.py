@@ -16,8 +16,8 @@ from sqlalchemy import event, func, select
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.exporting.retention import prune
 from ganger.history.timeline import build_timeline
-from ganger.replay.exporting.retention import prune
 from ganger.report import caches
 from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 from ganger.report.projection import build_projection

@@ -16,7 +16,7 @@ from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.testing.actions import Apply, ConfigureScheduler, perform

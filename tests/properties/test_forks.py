@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.exporting.log_window import batch_boundary_after
 from ganger.history.times.moments import resolve_moment
-from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.testing.actions import Action, Wait, perform

@@ -16,14 +16,14 @@ from ganger.domain.events import GroupAttempted, PodBound
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.interpreting.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
-from ganger.replay.exporting.log_window import (
+from ganger.exporting.log_window import (
     batch_boundary_before,
     build_start_with_older_events,
     older_event_positions_needed,
 )
-from ganger.replay.exporting.redact import redact_log
-from ganger.replay.exporting.validate_log import validate_log
+from ganger.exporting.redact import redact_log
+from ganger.exporting.validate_log import validate_log
+from ganger.interpreting.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.store.chain import LogHead
 from ganger.store.files.archive import export_log, format_event_line, format_header_line, read_archive

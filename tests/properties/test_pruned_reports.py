@@ -19,7 +19,7 @@ from ganger.cli.text.report import render_report
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.report import cache_fold
 from ganger.report.cache_fold import CacheFold
 from ganger.report.finished_jobs import JobSums, Series

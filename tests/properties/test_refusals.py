@@ -11,7 +11,7 @@ from ganger.audit import rejections_of_period
 from ganger.audit.rejections import Paging, RejectionFilter, find_rejections
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.stopped_jobs.cluster import seconds_of, timestamp

@@ -16,7 +16,7 @@ from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import NODE, POD, kind_named
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

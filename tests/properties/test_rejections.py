@@ -16,8 +16,8 @@ from ganger.domain.events import GroupAttempted, SchedulerConfigured
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
+from ganger.exporting.retention import prune
 from ganger.interpreting.describing.rejection_reasons import attempt_reasons
-from ganger.replay.exporting.retention import prune
 from ganger.store.files.archive import export_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -12,9 +12,9 @@ import pytest
 from ganger.advising.logged_advice import ADVISED
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.kinds import POD
+from ganger.exporting.retention import prune
+from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.history.times.moments import Moment
-from ganger.record.logged_gaps import read_gaps_split_by_kind
-from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store
 from ganger.store.files.backup import restore_backup, write_backup

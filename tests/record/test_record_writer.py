@@ -18,12 +18,12 @@ from ganger.domain.events.envelope import canonical_json
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
+from ganger.exporting.retention import prune
 from ganger.interpreting.observing import journal
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.interpreting.workloads.trimming.observed_manifests import best_effort_object_key
 from ganger.record.writer import RecordWriter
-from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull
 from ganger.store.log import EventLog

@@ -10,8 +10,8 @@ import pytest
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
+from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.record.handover import SchedulerRole
-from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.record.recorder import Recorder
 from ganger.schedule.scheduler import Replica
 from ganger.sources.api_server.client import ApiClient

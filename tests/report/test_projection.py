@@ -19,10 +19,10 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.events import NotWatched, SchedulerConfigured
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.retention import prune
 from ganger.history.timeline import DAY, build_timeline, sample_cluster_at_times, window_from_log_start_to_now
 from ganger.questions.observing import open_saved_or_running_cluster
 from ganger.questions.settings import ObservedCluster
-from ganger.replay.exporting.retention import prune
 from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.finished_jobs import Series, jobs_with_longest_waits

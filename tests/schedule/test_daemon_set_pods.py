@@ -16,8 +16,8 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.exporting.redact import redact_log
 from ganger.interpreting.observing.observer import Observation
-from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog

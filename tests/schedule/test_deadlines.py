@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.deadlines import deadline_of, latest_deadline, time_limits_revision
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.exporting.redact import redact_log
 from ganger.plan.recorded_load import read_load_from_store
-from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -14,9 +14,9 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import BELOW_MINIMUM
+from ganger.exporting.redact import redact_log
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
 from ganger.interpreting.observing.observer import Observation, Observer
-from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.actuator import below_minimum_message
 from ganger.schedule.status_reporter import GangsBelowMinimum

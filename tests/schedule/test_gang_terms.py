@@ -5,9 +5,9 @@ from io import BytesIO
 import pytest
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.exporting.redact import redact_log
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.observing.observer import Observer
-from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.desired_status import desired_pod_status
 from ganger.store.files.importing import import_log

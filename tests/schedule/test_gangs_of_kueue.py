@@ -4,7 +4,7 @@ from io import BytesIO
 
 import pytest
 
-from ganger.replay.exporting.redact import redact_log
+from ganger.exporting.redact import redact_log
 from tests.schedule.test_gang_terms import Gang
 from tests.schedule.test_rules import manifest, node, pod, stored_cluster
 

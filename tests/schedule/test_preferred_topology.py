@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME, PREFERRED_TOPOLOGY
-from ganger.replay.exporting.redact import redact_log
+from ganger.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.desired_status import ignored_topology_message
 from ganger.store.files.importing import import_log

@@ -17,10 +17,10 @@ from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
+from ganger.exporting.redact import redact_log
 from ganger.history.lookup.partial_names import find_by_partial_name
 from ganger.history.times.moments import Moment
 from ganger.interpreting.observing.observer import Observation, Observer
-from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
 from ganger.whatif.whatif import whatif

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.replay.exporting.redact import redact_log
+from ganger.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store

@@ -8,7 +8,7 @@ import pytest
 from sqlalchemy import Table, select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.replay.exporting.log_window import build_start_with_older_events
+from ganger.exporting.log_window import build_start_with_older_events
 from ganger.store import tables
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, StoreError

@@ -11,8 +11,8 @@ from sqlalchemy import delete, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import NODE, POD
-from ganger.replay.exporting.retention import prune
-from ganger.replay.exporting.validate_log import validate_log
+from ganger.exporting.retention import prune
+from ganger.exporting.validate_log import validate_log
 from ganger.replay.replay import ArchivedLog
 from ganger.store.damage import mark_suspected_damage
 from ganger.store.errors import MarkedAsDamaged

@@ -21,7 +21,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.nodes.plugins.installed import install
 from ganger.domain.queue.queue import Queue
 from ganger.domain.state.snapshots.codec import decode_state
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.testing import decisions, folds

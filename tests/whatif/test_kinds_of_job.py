@@ -5,7 +5,7 @@ from io import BytesIO
 
 import pytest
 
-from ganger.replay.exporting.redact import redact_log
+from ganger.exporting.redact import redact_log
 from ganger.testing.manifests import GPU, node, pod
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.exporting.redact import redact_log
 from ganger.interpreting.workloads.failed_conditions import is_failed_condition
 from ganger.record.writer import RecordWriter
-from ganger.replay.exporting.redact import redact_log
 from ganger.testing.manifests import GPU
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs_overview

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.log_window import build_start_with_older_events
+from ganger.exporting.log_window import build_start_with_older_events
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log

@@ -10,7 +10,7 @@ from ganger.advising.scheduler_verdicts import find_scheduler_refusal, last_admi
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.verify import verify_log
 from ganger.worker.cluster import Cluster

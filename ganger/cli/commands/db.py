@@ -206,7 +206,7 @@ def _print_requirements(version: "StoreVersion") -> None:
 
 def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
     from ganger.domain.kube.times import rfc3339
-    from ganger.replay.exporting.salvage import find_intact_part
+    from ganger.exporting.salvage import find_intact_part
 
     part = find_intact_part(log)
     if part is None:

@@ -112,8 +112,8 @@ def run_recorder_until_signal(
             serve_until_shutdown,
             use_one_malloc_arena,
         )
+        from ganger.exporting.retention import prune_in_background
         from ganger.questions.open_cluster import open_for_writing
-        from ganger.replay.exporting.retention import prune_in_background
         from ganger.report.caches import fill_caches_in_background
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.opening import resolve_cluster_access

@@ -176,9 +176,9 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     """
     from ganger.domain.kube.times import rfc3339
     from ganger.domain.kube.wording import count_noun
+    from ganger.exporting import retention
     from ganger.history.times.written_times import AGE
     from ganger.questions.open_cluster import open_log
-    from ganger.replay.exporting import retention
     from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
     from ganger.worker.cluster import Cluster
 
@@ -254,8 +254,8 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
 
 def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
     """Return the log positions (exclusive start, inclusive end or None), aligned to whole batches."""
-    from ganger.replay.exporting.log_window import align_range_to_batches
-    from ganger.replay.exporting.window_edges import window_edge_warnings
+    from ganger.exporting.log_window import align_range_to_batches
+    from ganger.exporting.window_edges import window_edge_warnings
 
     since = resolve_local_time(cluster, since, "--since")
     until = resolve_local_time(cluster, until, "--until")
@@ -277,8 +277,8 @@ def _export_range(
     """Export a range of log positions, redacted if there is a `codebook`; return the export's head."""
     from tempfile import TemporaryFile
 
-    from ganger.replay.exporting.log_window import build_start_with_older_events, older_event_positions_needed
-    from ganger.replay.exporting.redact import redact_log
+    from ganger.exporting.log_window import build_start_with_older_events, older_event_positions_needed
+    from ganger.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
     if codebook is not None:

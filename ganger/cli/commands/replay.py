@@ -138,8 +138,8 @@ def _replay_with_progress(settings: Settings, until: str | None, *, against_curr
     started = monotonic()
     with progress_bar("replaying") as bar:
         if settings.file is not None:
+            from ganger.exporting.validate_log import validating_while_reading
             from ganger.questions.archives import rereadable_path
-            from ganger.replay.exporting.validate_log import validating_while_reading
 
             with rereadable_path(settings.file) as file, validating_while_reading(ArchivedLog(file)) as log:
                 end = _resolve_end(replace(settings, observed=ObservedCluster((file,))), until)

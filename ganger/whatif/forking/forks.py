@@ -7,9 +7,9 @@ from typing import BinaryIO, cast
 from ganger.domain.events import Event, GroupAttempted
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
+from ganger.exporting.log_window import build_start_with_older_events
 from ganger.history.history import decode_attempt
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.log_window import build_start_with_older_events
 from ganger.store.beginning_rows import ForkOrigin
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import LogHead

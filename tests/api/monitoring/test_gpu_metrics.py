@@ -10,8 +10,8 @@ from ganger.api.monitoring import job_metrics as gpu_metrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.retention import prune
 from ganger.record.progress import RecorderProgress
-from ganger.replay.exporting.retention import prune
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.store.errors import StoreUnavailable

@@ -6,7 +6,7 @@ import pytest
 from sqlalchemy import update
 
 from ganger.api.tenants.names import NameIndex
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.store import tables
 from support.objects import volumes
 from support.objects.build import node, pod

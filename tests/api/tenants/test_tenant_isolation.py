@@ -21,7 +21,7 @@ from ganger.domain.events import ClusterObserved, NotUnderstood
 from ganger.domain.events.observed_events import ReadScope
 from ganger.domain.kube.kinds import find_kind, kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.testing.manifests import budget, priority_class
 from ganger.worker.cycle_worker import Worker

@@ -7,7 +7,7 @@ import pytest
 
 import ganger
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock

@@ -17,8 +17,8 @@ from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.retention import prune
 from ganger.history.excerpt import Excerpt
-from ganger.replay.exporting.retention import prune
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group_with_pods
 from ganger.why.question import why

@@ -6,10 +6,10 @@ from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339
+from ganger.exporting.retention import prune
 from ganger.history.lookup.made_by import find_gangs_and_pods_of_job
 from ganger.history.lookup.partial_names import find_by_partial_name
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.whatif.whatif import whatif
 from ganger.why.answer.headline import headline_of

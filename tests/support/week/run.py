@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import prune
+from ganger.exporting.retention import prune
 from ganger.report.caches import build_caches
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock

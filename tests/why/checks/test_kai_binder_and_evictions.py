@@ -8,8 +8,8 @@ from io import BytesIO
 import pytest
 
 from ganger.domain.kube.phrase import Audience
+from ganger.exporting.redact import redact_log
 from ganger.history.lookup.jobs import all_jobs
-from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
 from ganger.why.answer.headline import agreement_text_by_quote, warnings_not_yet_shown
 from ganger.why.checks.runner import findings_of

@@ -13,9 +13,9 @@ from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.exporting.redact import redact_log
 from ganger.history.excerpt import Excerpt
 from ganger.interpreting.describing.difference import diff_states
-from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log

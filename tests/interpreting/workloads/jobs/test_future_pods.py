@@ -5,9 +5,9 @@ from io import BytesIO
 
 import pytest
 
+from ganger.exporting.redact import redact_log
 from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.interpreting.workloads.read_kinds.field_selection import pick_declared_fields
-from ganger.replay.exporting.redact import redact_log
 from support.objects.job_objects import (
     NODE,
     TEMPLATE,

@@ -11,14 +11,14 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.events import NotUnderstood, ObjectGone, ObjectObserved
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.exporting.redact import redact_log
+from ganger.exporting.retention import prune
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.interpreting.observing.read_object_check import check_read_object
 from ganger.interpreting.workloads.read_kinds.events import SLOTS, events_about
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
-from ganger.replay.exporting.redact import redact_log
-from ganger.replay.exporting.retention import prune
 from ganger.store.files.importing import import_log
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster

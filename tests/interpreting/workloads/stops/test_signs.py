@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from ganger.domain.events import Event, ObjectObserved
 from ganger.domain.kube.kinds import EVENT
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.exporting.redact import redact_log
 from ganger.interpreting.describing.stop_words import describe_detail
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.interpreting.workloads.read_kinds.events import events_about
 from ganger.interpreting.workloads.stops.merging import merge_signs
 from ganger.interpreting.workloads.stops.signs import signs_in, signs_in_object
-from ganger.replay.exporting.redact import redact_log
 from ganger.sources.api_server.lists import Collection
 from ganger.sources.reading.audit_logs import open_audit_log
 from ganger.sources.reading.dump_writer import trim_for_dump

@@ -17,7 +17,7 @@ from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import READABLE_FORMATS, SNAPSHOT_FORMAT, decode_state
 from ganger.domain.state.state import State
-from ganger.replay.exporting.log_window import (
+from ganger.exporting.log_window import (
     batch_boundary_after,
     build_window_start,
     intact_older_event_positions,

@@ -10,7 +10,7 @@ from ganger.domain.errors import CorruptLog, GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.state import State
-from ganger.replay.exporting.log_window import (
+from ganger.exporting.log_window import (
     batch_boundary_before,
     build_window_start,
     intact_older_event_positions,

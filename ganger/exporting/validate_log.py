@@ -45,11 +45,11 @@ from ganger.domain.objects import PodStage
 from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
+from ganger.exporting.log_window import attempt_positions_of_queue, explaining_attempt_position
 from ganger.history.history import require_attempt_payload
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
 from ganger.interpreting.observing.read_object_check import check_read_object
 from ganger.replay.decision_replayer import decode_logged_attempt
-from ganger.replay.exporting.log_window import attempt_positions_of_queue, explaining_attempt_position
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent

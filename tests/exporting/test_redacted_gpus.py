@@ -5,9 +5,9 @@ from io import BytesIO
 
 import pytest
 
+from ganger.exporting.redact import redact_log
 from ganger.interpreting.gpus.cards import CARD
 from ganger.interpreting.gpus.counts import NO_GPUS, GpuCounts
-from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
 from ganger.why.waiting.by_cause import JobsByCause

@@ -8,10 +8,10 @@ import pytest
 from ganger.domain.events import KindListed, PodUpdated
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.exporting.log_window import batch_boundary_before, older_event_positions_needed
+from ganger.exporting.redact import redact_log
+from ganger.exporting.retention import prune
 from ganger.interpreting.redaction.rebuilt_state import can_be_rebuilt
-from ganger.replay.exporting.log_window import batch_boundary_before, older_event_positions_needed
-from ganger.replay.exporting.redact import redact_log
-from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.store.files.importing import import_log

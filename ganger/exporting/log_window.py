@@ -41,7 +41,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
-from ganger.record.logged_gaps import read_gaps_split_by_kind
+from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.store.beginnings import LogStart, LogStartWithEvents, StateLine
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.damage import require_intact_events

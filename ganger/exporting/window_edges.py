@@ -9,9 +9,9 @@ from typing import Final
 
 from ganger.domain.events import Advised, GroupAttempted, VerdictObserved
 from ganger.domain.kube.times import SECOND
+from ganger.exporting.log_window import batch_boundary_before
 from ganger.history.history import decode_attempt_or_advice
 from ganger.history.times.moments import resolve_moment
-from ganger.replay.exporting.log_window import batch_boundary_before
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster

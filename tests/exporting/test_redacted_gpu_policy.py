@@ -4,7 +4,7 @@ from io import BytesIO
 
 import pytest
 
-from ganger.replay.exporting.redact import redact_log
+from ganger.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
