@@ -92,7 +92,7 @@ def _false_condition(
 # Incomplete trees: the condition that their Pods get after some minutes (KEP-6012).
 #
 # It follows from the State and the time, so that no event is needed for it. A change that would end it stores
-# it first, since Kubernetes does not take it back (`reducer._store_incomplete_condition`). Where ganger
+# it first, since Kubernetes does not take it back (`store_incomplete_condition`). Where ganger
 # schedules a real cluster, the Pods have the condition at once: nothing else shows their owner why they wait.
 
 

@@ -1,5 +1,6 @@
 """The fold: what each event does to the objects, and what it refuses to believe."""
 
+import re
 from collections.abc import Callable
 
 import pytest
@@ -16,6 +17,7 @@ from ganger.domain.queue.queue import Lane, LastOutcome
 from ganger.domain.reducer import REDUCERS, fold
 from ganger.domain.state.state import State
 from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
+from support.paths import REPO
 
 GANG = "PodGroup/default/g"
 
@@ -427,3 +429,10 @@ def test_state_stores_namespaces_and_tracks_priority_class_changes() -> None:
     assert story.state.other_objects["PriorityClass"]["high"].deletion == ev.Deletion(at=1, grace=0)
     story.append(ev.PriorityClassDeleted(key="high", uid="uid-of-high"))
     assert "high" not in story.state.priority_classes
+
+
+def test_only_pod_change_takes_a_pod_out_of_the_counts_and_puts_it_back() -> None:
+    domain = REPO / "domain"
+    handlers = [domain / "reducer.py", *domain.glob("handlers/*.py"), *domain.glob("state/gpu/*.py")]
+    callers = [each.name for each in handlers if re.search(r"\.(add|remove)_pod\(", each.read_text())]
+    assert callers == ["pod_changes.py"]

@@ -8,10 +8,10 @@ from typing import Any, Final, TypeVar, cast
 
 from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.domain.errors import Refused
+from ganger.domain.handlers.observed import fork_as_observed_only
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Group, Pod
-from ganger.domain.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import top_level_job_of
 from ganger.interpreting.findings.edits import Edit

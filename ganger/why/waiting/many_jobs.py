@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator
 from functools import cached_property
 from typing import NamedTuple
 
+from ganger.domain.handlers.observed import fork_as_observed_only
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.objects import Pod
-from ganger.domain.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.gpus.cards import Gpus

@@ -6,6 +6,7 @@ from operator import attrgetter
 
 from ganger.domain import events as ev
 from ganger.domain import reducer
+from ganger.domain.handlers import pod_changes
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
 from ganger.domain.objects import NodeAbsence
@@ -76,7 +77,7 @@ def clock_in_the_reducer(setitem, read=lambda: time.time_ns() // 1000):
 
 
 def clock_in_node_absence(setattr_):
-    setattr_(reducer, "NodeAbsence", lambda position, _: NodeAbsence(position, time.time_ns() // 1000))
+    setattr_(pod_changes, "NodeAbsence", lambda position, _: NodeAbsence(position, time.time_ns() // 1000))
 
 
 def clock_as_time_of(setitem, event_type):
