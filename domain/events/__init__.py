@@ -1,4 +1,9 @@
-"""The types of event that a log can have, and no others. The modules `*_events` define them by topic.
+"""The types of event that a log can have, and no others. Import them from here.
+
+- `object_events.py`: an object was added, updated or deleted, as in PodAdded and PodGroupUpdated.
+- `decision_events.py`: what the scheduler decided. GroupAttempted begins each decision, and PodBound,
+  PodNominated or PodEvicted follow in its batch.
+- `observed_events.py`: what a recorder saw in a real cluster, such as VerdictObserved.
 
 Names and fields are in users' logs for ever: a change is a new schema version with an upcaster (`upcasters`).
 Fields are in the alphabetical order of their names on the wire, so that encoding a payload gives canonical
@@ -6,18 +11,135 @@ bytes. `object` is always the whole manifest as admitted, in canonical JSON; the
 needs of it.
 """
 
-# ruff: noqa: F403, F405
-# All code imports the events from here.
 from functools import lru_cache
 from typing import TypeAlias, get_args
 
 import msgspec
 
-from ganger.domain.events.decision_events import *
+from ganger.domain.events.decision_events import BINDING_REFUSED as BINDING_REFUSED
+from ganger.domain.events.decision_events import FILTER_FAILED as FILTER_FAILED
+from ganger.domain.events.decision_events import BindingCompleted as BindingCompleted
+from ganger.domain.events.decision_events import BindingFailed as BindingFailed
+from ganger.domain.events.decision_events import ClaimChange as ClaimChange
+from ganger.domain.events.decision_events import ClaimPayload as ClaimPayload
+from ganger.domain.events.decision_events import ClaimReserved as ClaimReserved
+from ganger.domain.events.decision_events import DevicesAllocated as DevicesAllocated
+from ganger.domain.events.decision_events import DevicesDeallocated as DevicesDeallocated
+from ganger.domain.events.decision_events import GroupAttempted as GroupAttempted
+from ganger.domain.events.decision_events import GroupFinding as GroupFinding
+from ganger.domain.events.decision_events import HeldRoom as HeldRoom
+from ganger.domain.events.decision_events import HoldPaused as HoldPaused
+from ganger.domain.events.decision_events import NodeReason as NodeReason
+from ganger.domain.events.decision_events import NodeRefused as NodeRefused
+from ganger.domain.events.decision_events import NodesHeld as NodesHeld
+from ganger.domain.events.decision_events import Paused as Paused
+from ganger.domain.events.decision_events import PlacementFinding as PlacementFinding
+from ganger.domain.events.decision_events import PodAssumed as PodAssumed
+from ganger.domain.events.decision_events import PodBound as PodBound
+from ganger.domain.events.decision_events import PodEvicted as PodEvicted
+from ganger.domain.events.decision_events import PodNominated as PodNominated
+from ganger.domain.events.decision_events import PodStuck as PodStuck
+from ganger.domain.events.decision_events import PreemptionFinding as PreemptionFinding
+from ganger.domain.events.decision_events import PreemptionPaused as PreemptionPaused
+from ganger.domain.events.decision_events import ResourceFinding as ResourceFinding
+from ganger.domain.events.decision_events import SchedulerConfigured as SchedulerConfigured
+from ganger.domain.events.decision_events import Setback as Setback
+from ganger.domain.events.decision_events import ShapeFinding as ShapeFinding
+from ganger.domain.events.decision_events import VolumeChosen as VolumeChosen
 from ganger.domain.events.envelope import Fact as Fact
 from ganger.domain.events.envelope import Writers
-from ganger.domain.events.object_events import *
-from ganger.domain.events.observed_events import *
+from ganger.domain.events.object_events import Added as Added
+from ganger.domain.events.object_events import CompositePodGroupAdded as CompositePodGroupAdded
+from ganger.domain.events.object_events import CompositePodGroupDeleted as CompositePodGroupDeleted
+from ganger.domain.events.object_events import CompositePodGroupUpdated as CompositePodGroupUpdated
+from ganger.domain.events.object_events import CSIDriverAdded as CSIDriverAdded
+from ganger.domain.events.object_events import CSIDriverDeleted as CSIDriverDeleted
+from ganger.domain.events.object_events import CSIDriverUpdated as CSIDriverUpdated
+from ganger.domain.events.object_events import CSINodeAdded as CSINodeAdded
+from ganger.domain.events.object_events import CSINodeDeleted as CSINodeDeleted
+from ganger.domain.events.object_events import CSINodeUpdated as CSINodeUpdated
+from ganger.domain.events.object_events import CSIStorageCapacityAdded as CSIStorageCapacityAdded
+from ganger.domain.events.object_events import CSIStorageCapacityDeleted as CSIStorageCapacityDeleted
+from ganger.domain.events.object_events import CSIStorageCapacityUpdated as CSIStorageCapacityUpdated
+from ganger.domain.events.object_events import Deleted as Deleted
+from ganger.domain.events.object_events import Deletion as Deletion
+from ganger.domain.events.object_events import DeviceClassAdded as DeviceClassAdded
+from ganger.domain.events.object_events import DeviceClassDeleted as DeviceClassDeleted
+from ganger.domain.events.object_events import DeviceClassUpdated as DeviceClassUpdated
+from ganger.domain.events.object_events import DevicePayload as DevicePayload
+from ganger.domain.events.object_events import DeviceTaintRuleAdded as DeviceTaintRuleAdded
+from ganger.domain.events.object_events import DeviceTaintRuleDeleted as DeviceTaintRuleDeleted
+from ganger.domain.events.object_events import DeviceTaintRuleUpdated as DeviceTaintRuleUpdated
+from ganger.domain.events.object_events import NamespaceAdded as NamespaceAdded
+from ganger.domain.events.object_events import NamespaceDeleted as NamespaceDeleted
+from ganger.domain.events.object_events import NamespaceUpdated as NamespaceUpdated
+from ganger.domain.events.object_events import NodeAdded as NodeAdded
+from ganger.domain.events.object_events import NodeDeleted as NodeDeleted
+from ganger.domain.events.object_events import NodeUpdated as NodeUpdated
+from ganger.domain.events.object_events import ObjectPayload as ObjectPayload
+from ganger.domain.events.object_events import PersistentVolumeAdded as PersistentVolumeAdded
+from ganger.domain.events.object_events import PersistentVolumeClaimAdded as PersistentVolumeClaimAdded
+from ganger.domain.events.object_events import PersistentVolumeClaimDeleted as PersistentVolumeClaimDeleted
+from ganger.domain.events.object_events import PersistentVolumeClaimUpdated as PersistentVolumeClaimUpdated
+from ganger.domain.events.object_events import PersistentVolumeDeleted as PersistentVolumeDeleted
+from ganger.domain.events.object_events import PersistentVolumeUpdated as PersistentVolumeUpdated
+from ganger.domain.events.object_events import PodAdded as PodAdded
+from ganger.domain.events.object_events import PodDeleted as PodDeleted
+from ganger.domain.events.object_events import PodDisruptionBudgetAdded as PodDisruptionBudgetAdded
+from ganger.domain.events.object_events import PodDisruptionBudgetDeleted as PodDisruptionBudgetDeleted
+from ganger.domain.events.object_events import PodDisruptionBudgetUpdated as PodDisruptionBudgetUpdated
+from ganger.domain.events.object_events import PodGroupAdded as PodGroupAdded
+from ganger.domain.events.object_events import PodGroupDeleted as PodGroupDeleted
+from ganger.domain.events.object_events import PodGroupUpdated as PodGroupUpdated
+from ganger.domain.events.object_events import PodTimes as PodTimes
+from ganger.domain.events.object_events import PodUpdated as PodUpdated
+from ganger.domain.events.object_events import PriorityClassAdded as PriorityClassAdded
+from ganger.domain.events.object_events import PriorityClassDeleted as PriorityClassDeleted
+from ganger.domain.events.object_events import PriorityClassUpdated as PriorityClassUpdated
+from ganger.domain.events.object_events import ResourceClaimAdded as ResourceClaimAdded
+from ganger.domain.events.object_events import ResourceClaimDeleted as ResourceClaimDeleted
+from ganger.domain.events.object_events import ResourceClaimTemplateAdded as ResourceClaimTemplateAdded
+from ganger.domain.events.object_events import ResourceClaimTemplateDeleted as ResourceClaimTemplateDeleted
+from ganger.domain.events.object_events import ResourceClaimTemplateUpdated as ResourceClaimTemplateUpdated
+from ganger.domain.events.object_events import ResourceClaimUpdated as ResourceClaimUpdated
+from ganger.domain.events.object_events import ResourceSliceAdded as ResourceSliceAdded
+from ganger.domain.events.object_events import ResourceSliceDeleted as ResourceSliceDeleted
+from ganger.domain.events.object_events import ResourceSliceUpdated as ResourceSliceUpdated
+from ganger.domain.events.object_events import StorageClassAdded as StorageClassAdded
+from ganger.domain.events.object_events import StorageClassDeleted as StorageClassDeleted
+from ganger.domain.events.object_events import StorageClassUpdated as StorageClassUpdated
+from ganger.domain.events.object_events import Updated as Updated
+from ganger.domain.events.object_events import VolumeAttachmentAdded as VolumeAttachmentAdded
+from ganger.domain.events.object_events import VolumeAttachmentDeleted as VolumeAttachmentDeleted
+from ganger.domain.events.object_events import VolumeAttachmentUpdated as VolumeAttachmentUpdated
+from ganger.domain.events.object_events import VolumePayload as VolumePayload
+from ganger.domain.events.object_events import Wait as Wait
+from ganger.domain.events.object_events import WorkloadAdded as WorkloadAdded
+from ganger.domain.events.object_events import WorkloadDeleted as WorkloadDeleted
+from ganger.domain.events.object_events import WorkloadUpdated as WorkloadUpdated
+from ganger.domain.events.observed_events import AGREES as AGREES
+from ganger.domain.events.observed_events import ALL_ADVICE as ALL_ADVICE
+from ganger.domain.events.observed_events import CLUSTER as CLUSTER
+from ganger.domain.events.observed_events import DIFFERING_ADVICE as DIFFERING_ADVICE
+from ganger.domain.events.observed_events import DIFFERS as DIFFERS
+from ganger.domain.events.observed_events import INCOMPLETE as INCOMPLETE
+from ganger.domain.events.observed_events import NOT_JUDGED as NOT_JUDGED
+from ganger.domain.events.observed_events import WOULD_NOT_BIND as WOULD_NOT_BIND
+from ganger.domain.events.observed_events import WOULD_START as WOULD_START
+from ganger.domain.events.observed_events import Advised as Advised
+from ganger.domain.events.observed_events import ClusterObserved as ClusterObserved
+from ganger.domain.events.observed_events import GapCause as GapCause
+from ganger.domain.events.observed_events import Keep as Keep
+from ganger.domain.events.observed_events import KindListed as KindListed
+from ganger.domain.events.observed_events import NotUnderstood as NotUnderstood
+from ganger.domain.events.observed_events import NotWatched as NotWatched
+from ganger.domain.events.observed_events import ObjectGone as ObjectGone
+from ganger.domain.events.observed_events import ObjectObserved as ObjectObserved
+from ganger.domain.events.observed_events import ObservedPayload as ObservedPayload
+from ganger.domain.events.observed_events import PodAndNode as PodAndNode
+from ganger.domain.events.observed_events import PodPlaced as PodPlaced
+from ganger.domain.events.observed_events import ReadScope as ReadScope
+from ganger.domain.events.observed_events import VerdictObserved as VerdictObserved
 
 Payload: TypeAlias = (
     ObjectPayload
