@@ -123,7 +123,7 @@ def strategic_merge(current: Mapping[str, Any], patch: Mapping[str, Any], rules:
         case "delete":
             return {}
         case "replace":
-            return _without_directives(patch)
+            return dict(_without_directives(patch))
         case "merge":
             pass
         case other:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import wraps
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, Protocol, TypeVar, cast
 
 import click
 from click.core import ParameterSource
@@ -20,10 +20,15 @@ from ganger.sources.api_server.overrides import NO_OVERRIDES
 pass_settings = click.make_pass_decorator(Settings)
 
 Command = TypeVar("Command", bound=Callable[..., object])
-Decorator = Callable[[Command], Command]
 
 
-class KindParam(click.ParamType):
+class Decorator(Protocol):
+    """Adds options to a command, and keeps its type."""
+
+    def __call__(self, command: Command, /) -> Command: ...
+
+
+class KindParam(click.ParamType[str]):
     """An argument that is a resource kind (singular, plural or short name) or `KIND/NAME`."""
 
     name = "KIND"
@@ -36,7 +41,7 @@ class KindParam(click.ParamType):
         ]
 
 
-class RetentionParam(click.ParamType):
+class RetentionParam(click.ParamType[int]):
     name = "AGE"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
@@ -49,7 +54,7 @@ class RetentionParam(click.ParamType):
             self.fail(f"{value!r} {error}", param, ctx)
 
 
-class MomentParam(click.ParamType):
+class MomentParam(click.ParamType[str]):
     """An option for a log position, time or age."""
 
     name = "MOMENT"
@@ -77,7 +82,7 @@ class MomentOrFileParam(MomentParam):
         return super().convert(str(value), param, ctx)
 
 
-class SelectorParam(click.ParamType):
+class SelectorParam(click.ParamType[LabelSelector]):
     name = "SELECTOR"
 
     def convert(
@@ -91,7 +96,7 @@ class SelectorParam(click.ParamType):
             self.fail(f"{value!r}: {error}", param, ctx)
 
 
-class SecondsParam(click.ParamType):
+class SecondsParam(click.ParamType[float]):
     name = "SECONDS"
 
     def convert(self, value: str | float, param: click.Parameter | None, ctx: click.Context | None) -> float:
@@ -103,7 +108,7 @@ class SecondsParam(click.ParamType):
         return float(number)
 
 
-class HostNameParam(click.ParamType):
+class HostNameParam(click.ParamType[str]):
     name = "NAME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
@@ -112,7 +117,7 @@ class HostNameParam(click.ParamType):
         return value
 
 
-class NamespaceParam(click.ParamType):
+class NamespaceParam(click.ParamType[str]):
     name = "NAME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:

@@ -57,8 +57,9 @@ def is_routine_deletion(kind: str, manifest: Manifest | None) -> bool:
     """Whether an object is a volume that Kubernetes deletes because its claim has gone."""
     if kind != PERSISTENT_VOLUME.name or manifest is None:
         return False
-    is_released = value_at(manifest, ("status", "phase")) == "Released"
-    return is_released and value_at(manifest, ("spec", "persistentVolumeReclaimPolicy")) == "Delete"
+    phase: object = value_at(manifest, ("status", "phase"))
+    policy: object = value_at(manifest, ("spec", "persistentVolumeReclaimPolicy"))
+    return phase == "Released" and policy == "Delete"
 
 
 def lacks_former_volume(deletion: Change, successor: Manifest) -> bool:

@@ -5,7 +5,7 @@ cached the totals at most of them (`worker.past_totals`). The others are folded 
 """
 
 from collections import deque
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import chain, count
 from typing import Final, NamedTuple
 
@@ -293,7 +293,7 @@ def _resolve_time_range(cluster: Cluster, since: Moment | None, until: Moment | 
 def choose_sample_interval(begin: int, end: int, points: int) -> int:
     """Return the shortest round interval, in microseconds, that needs fewer than `points` samples."""
     days = (DAY * factor * 10**power for power in count() for factor in (1, 2, 5))
-    steps = chain((SECOND * step for step in _STEPS_S), days)
+    steps: Iterable[int] = chain((SECOND * step for step in _STEPS_S), days)
     return next(step for step in steps if len(_step_multiples_between(begin, end, step)) < points)
 
 

@@ -34,7 +34,7 @@ _MIN_MEMORY = 1 << 20
 _MAX_AMOUNTS = {"gpu": 10**6, "cpu": 10**6, "memory": 1 << 50}
 
 
-class NodeResourcesParam(click.ParamType):
+class NodeResourcesParam(click.ParamType[dict[str, str]]):
     """An option such as `gpu=8,cpu=96`, parsed to quantities by resource name."""
 
     name = "gpu=N,cpu=N,memory=SIZE"
@@ -61,7 +61,7 @@ class NodeResourcesParam(click.ParamType):
         return has
 
 
-class FactorParam(click.ParamType):
+class FactorParam(click.ParamType[Fraction]):
     """A positive decimal number, parsed to an exact fraction."""
 
     name = "FACTOR"
@@ -72,7 +72,7 @@ class FactorParam(click.ParamType):
         return Fraction(value)
 
 
-class _GoalParam(click.ParamType):
+class _GoalParam(click.ParamType["WaitGoal"]):
     name = "FIGURE=TIME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> "WaitGoal":

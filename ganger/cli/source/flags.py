@@ -132,7 +132,7 @@ def _reject_source_conflict(
     raise click.UsageError(problem, context)
 
 
-class DurationParam(click.ParamType):
+class DurationParam(click.ParamType[float]):
     """Whole seconds, or a duration as Go writes it."""
 
     name = "DURATION"

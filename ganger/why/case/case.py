@@ -252,9 +252,10 @@ class Case:
         if (record := self.state.other_objects.get(NAMESPACE.name, {}).get(namespace)) is None:
             return None
         position = record.manifest
-        return self.cached_for_all_jobs(
+        metadata: Mapping[str, Any] = self.cached_for_all_jobs(
             lambda _: self.manifests_at([position])[position]["metadata"], (NAMESPACE.name, position)
         )
+        return metadata
 
     def get(self, kind: ReadKind, name: str) -> dict[str, Any] | None:
         """Return the named object in the job's namespace, or a cluster-wide one; None if it is absent."""

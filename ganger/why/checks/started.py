@@ -34,9 +34,13 @@ _NOT_BEGUN: Final = (OperatorProgress.WAITS, OperatorProgress.WAITS_FOR_READY)
 class _Start(enum.Enum):
     """The verdict of a rule. A rule that leaves the question to the next rule returns None instead."""
 
-    YES = True
-    NO = False
-    UNKNOWN = None
+    YES = enum.auto()
+    NO = enum.auto()
+    UNKNOWN = enum.auto()
+
+    @property
+    def has_started(self) -> bool | None:
+        return None if self is _Start.UNKNOWN else self is _Start.YES
 
 
 def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
@@ -53,8 +57,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     )
     for rule in rules:
         if (verdict := rule(case, findings)) is not None:
-            return verdict.value
-    return _judge_without_enough_pods(case, findings).value
+            return verdict.has_started
+    return _judge_without_enough_pods(case, findings).has_started
 
 
 def _judge_by_end(case: Case, findings: Sequence[Finding]) -> _Start | None:

@@ -145,7 +145,8 @@ class NodeCapacity:
     def _column(self, table: AmountArray, resource: str) -> AmountArray:
         if resource not in self.columns.column:
             return np.zeros(len(self.columns), dtype=np.int64)
-        return table[self.columns.column[resource]]
+        column: AmountArray = table[self.columns.column[resource]]
+        return column
 
     @cached_property
     def _daemon_rows(self) -> _RowsByRequests:

@@ -49,7 +49,8 @@ class Need(NamedTuple):
         return capacity.free(self.summed, horizon)[nodes] * is_usable
 
     def room(self, capacity: NodeCapacity, horizon: Horizon, nodes: Rows) -> int:
-        return max(sum(self.room_per_node(capacity, horizon, nodes).tolist()) - self.taken, 0)
+        total: int = sum(self.room_per_node(capacity, horizon, nodes).tolist())
+        return max(total - self.taken, 0)
 
     def count_copies(self, capacity: NodeCapacity, horizon: Horizon, nodes: Rows) -> int:
         """Count the groups with this need for which `nodes` have room."""

@@ -135,7 +135,7 @@ class RowMaker:
         rows = self._capacity.columns.row
         nodes = (pod.node for pod in self._placed_pods.values())
         np.add.at(placed, [rows[node] for node in nodes if node in rows], 1)
-        return placed * self._usable
+        return np.where(self._usable, placed, 0)
 
     @cached_property
     def _placed_pods(self) -> dict[str, Pod]:
@@ -231,9 +231,9 @@ class RowMaker:
         if self._horizon is not Horizon.NOW:
             return np.zeros_like(self._usable)
         shape = self._need.shape
-        return self._usable & (
-            self._capacity.room(shape, Horizon.NOW) < self._capacity.room_if_unreserved(shape)
-        )
+        has_less_room = self._capacity.room(shape, Horizon.NOW) < self._capacity.room_if_unreserved(shape)
+        reserved: Mask = self._usable & has_less_room
+        return reserved
 
     def _nearest_nodes(self, resource: str) -> tuple[tuple[str, ...], int]:
         if self._horizon is Horizon.IF_EMPTY or self._need.summed:
