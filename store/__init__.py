@@ -2,3 +2,7 @@
 
 Start with `log.py`, then `append.py`.
 """
+
+# In a clone, Python also finds this folder by its short name, and would load a second copy of each class.
+if __name__ != "ganger.store":
+    raise ImportError(f"import ganger.store, not {__name__}")
