@@ -34,9 +34,9 @@ _NOT_BEGUN: Final = (OperatorProgress.WAITS, OperatorProgress.WAITS_FOR_READY)
 class _Start(enum.Enum):
     """The verdict of a rule. A rule that leaves the question to the next rule returns None instead."""
 
-    YES = enum.auto()
-    NO = enum.auto()
-    UNKNOWN = enum.auto()
+    YES = True
+    NO = False
+    UNKNOWN = None
 
     @property
     def has_started(self) -> bool | None:
