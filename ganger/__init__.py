@@ -7,7 +7,7 @@
 `create_app` returns the HTTP API.
 
 Each name is imported when it is first used, since every `ganger` command imports this module.
-docs/architecture.md has the table of the folders. To read the code, start with `why/question.py`.
+To read the code, start with `domain/`. docs/architecture.md leads to each part.
 """
 
 TYPE_CHECKING = False

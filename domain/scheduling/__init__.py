@@ -1,6 +1,6 @@
-"""The scheduling cycle: gangs, trees of groups, topology domains, preemption, diagnosis.
+"""The steps of the scheduling cycle: gangs, trees of groups, topology domains, preemption, diagnosis.
 
-Start with `cycle.py`.
+Start with `../cycle.py`, then `gang.py`.
 
 Small differences from kube-scheduler 1.37.2, besides those in docs/reference/compatibility.md:
 

@@ -1,4 +1,4 @@
-"""The state of a cluster after its events: objects, groups, queue, and the reducer that updates them.
+"""The state of a cluster after its events: its objects, and the indexes that the reducer keeps up to date.
 
-Start with `state.py`, then `reducer.py`.
+Start with `state.py`.
 """

@@ -1,4 +1,4 @@
-"""`ganger replay` and `ganger log`: makes the decisions of a log again, and exports, imports and prunes logs.
+"""`ganger replay`: makes the decisions of a log again, and compares them with the logged decisions.
 
 Start with `replay.py`.
 """

@@ -10,11 +10,23 @@ GUIDE = sorted(REPO.glob("docs/*.md"))
 SHIPPED_FOLDERS = ("api", "deploy", "domain", "examples", "ganger", "migrations", "store")
 
 
-@pytest.mark.parametrize("page", GUIDE, ids=lambda page: page.name)
+@pytest.mark.parametrize(
+    "page", [each for each in GUIDE if each.name != "architecture.md"], ids=lambda page: page.name
+)
 def test_guide_page_begins_with_an_example(page):
     text = page.read_text(encoding="utf-8")
     introduction, _ = re.split(r"^(?:    [$>] |```python)", text, maxsplit=1, flags=re.MULTILINE)
     assert len(introduction.split()) <= 120
+
+
+def test_the_architecture_opens_with_the_code_and_the_test_of_each_part():
+    first_table = re.search(r"(?:^\|.*\n)+", (REPO / "docs/architecture.md").read_text(), re.MULTILINE)[0]
+    rows = [line.strip("|").split(" | ") for line in first_table.splitlines()[2:]]
+
+    assert ", ".join(part.strip() for part, *_ in rows) == (
+        "event, store, reducer, queue, quorum, snapshot, cycle, atomic commit, history, replay, stateful test"
+    )
+    assert all(".py`" in code and "`tests/" in test for _, _, code, test in rows)
 
 
 def test_pages_that_messages_and_comments_name_exist():

@@ -153,7 +153,7 @@ def test_architecture_folder_table_matches_import_linter_layers() -> None:
     text = (REPO / "docs/architecture.md").read_text().partition("## The folders")[2].partition("\n## ")[0]
     cells = re.findall(r"^\| (`.*?) \|", text, re.MULTILINE)
     rows = [re.findall(r"(\w+)(?:/|\.py)`", cell) for cell in cells]
-    assert rows == [*layers["folders"][:-1], *layers["domain-layers"]]
+    assert rows == [*layers["folders"], *layers["domain-layers"], *layers["interpreting-layers"]]
 
 
 @pytest.mark.parametrize("path", FOLDER_TEXTS, ids=lambda path: path.parent.relative_to(REPO).as_posix())
