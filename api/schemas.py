@@ -28,6 +28,7 @@ from ganger.changes.items import Changes
 from ganger.disagreements.listing import DisagreementList
 from ganger.domain.events import PAYLOADS
 from ganger.domain.events.envelope import Envelope
+from ganger.explaining.map_parts import NodeMap
 from ganger.history.history import EntryPage
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.history.timeline import Timeline
@@ -40,7 +41,6 @@ from ganger.report.totals import Report
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.why.answer.explanation import Brief, Explanation
-from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.waiting.overview_items import UnstartedJobs
 
 # Schemas of structs, in which each field has the docstring below its definition as its description.

@@ -19,8 +19,8 @@ from ganger.api.access import UserAccess
 from ganger.api.concurrency_limits import ConcurrencyLimit
 from ganger.domain.kube.times import SECOND
 from ganger.history.times.moments import Moment
+from ganger.store.bounded_store import BoundedStore
 from ganger.store.log import EventLog
-from ganger.why.bounded_store import BoundedStore
 from ganger.worker.clocks import steady_us
 
 REUSE_FACTOR: Final = 20

@@ -12,6 +12,7 @@ from typing import Final
 
 from benchmarks.harness import Row
 from examples.demo import STORE, simulate_trace
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
@@ -20,7 +21,6 @@ from ganger.history.times.moments import Moment
 from ganger.questions.open_cluster import open_for_writing
 from ganger.questions.settings import DEFAULT_CLUSTER, Settings
 from ganger.whatif.forking.forks import create_forks, run_forks_in_lockstep
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -9,7 +9,7 @@ from tempfile import mkdtemp
 import pytest
 import yaml
 
-from ganger.why.counterfactuals import search_budget
+from ganger.counterfactuals import search_budget
 from support.api_servers.scripted_api_server import ScriptedApiServer, serving_tls, small_cluster
 
 pytest_plugins = (

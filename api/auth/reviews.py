@@ -20,7 +20,7 @@ from ganger.api.errors import ServiceUnavailable
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
 from ganger.sources.api_server.kubeconfig import ClusterAccess
-from ganger.why.bounded_store import BoundedStore
+from ganger.store.bounded_store import BoundedStore
 from ganger.worker.clocks import steady_us
 
 Value = TypeVar("Value")

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple, TypeAlias
 from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.kube_events import KubeEvent
-from ganger.why.bounded_store import BoundedStore
+from ganger.store.bounded_store import BoundedStore
 from ganger.worker.object_views import Visible
 
 MAX_PAGED_LISTS: Final = 50

@@ -12,8 +12,8 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, 
 from ganger.domain.objects import Group, Pod
 from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
+from ganger.explaining.question import members_awaiting_binding
 from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
-from ganger.why.explaining.question import members_awaiting_binding
 
 T = TypeVar("T")
 

@@ -8,14 +8,14 @@ from msgspec.structs import replace
 
 from ganger.api.pages.frame import PageFrame
 from ganger.domain.kube.phrase import Ref
+from ganger.explaining.map_of_nodes import build_node_map
+from ganger.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
+from ganger.explaining.topology_domains import domain_noun
 from ganger.history.group_origins import GroupOrigins
 from ganger.interpreting.describing.figures import LogMoment, ObjectRef
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
-from ganger.why.explaining.map_of_nodes import build_node_map
-from ganger.why.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
-from ganger.why.explaining.topology_domains import domain_noun
 from ganger.worker.cluster import Cluster
 
 FEW_NODES: Final = 16

@@ -24,14 +24,14 @@ from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.state import State
+from ganger.explaining.map_of_nodes import build_node_map
+from ganger.explaining.map_parts import NodeMap
 from ganger.history.gaps import asking_about_moment
 from ganger.history.times.moments import Moment
 from ganger.questions.named_objects import Purpose
 from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.why.answer.explanation import LEVELS, Brief, Explanation, explanation_at_level
 from ganger.why.case.case import Case
-from ganger.why.explaining.map_of_nodes import build_node_map
-from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
 from ganger.why.waiting.overview import unstarted_jobs_overview

@@ -11,14 +11,15 @@ from msgspec.structs import replace
 
 from ganger.changes.deleted_jobs import deleted_jobs
 from ganger.changes.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
-from ganger.changes.next_runs import NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.changes.past_harm import PastHarm
 from ganger.changes.period import ExaminedPeriod, case_at_end, notes_on, period_until, unrecorded_parts
 from ganger.changes.stopped_jobs import stopped_jobs
 from ganger.changes.stuck_jobs import StuckJobs
 from ganger.changes.tested_changes import can_be_judged
+from ganger.changes.unrecorded_fields import admission_doubts
 from ganger.changes.victims import HarmSearch, OnProgress, Victim
 from ganger.changes.waiting_jobs import delayed_jobs
+from ganger.counterfactuals.search_budget import BudgetExhausted
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
@@ -41,8 +42,7 @@ from ganger.why.answer.shown_changes import render_changes, render_operation
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.blame.operations import operations_since
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import BudgetExhausted
-from ganger.why.next_runs.unrecorded_fields import admission_doubts
+from ganger.why.next_runs.listing import NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.worker.cluster import Cluster
 
 _NOT_FINISHED: Final = "The search has not finished, so more jobs may be hurt."

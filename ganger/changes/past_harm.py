@@ -16,9 +16,9 @@ from hashlib import sha256
 from typing import Final, TypeVar, cast
 
 from ganger.history.logged_gaps import read_gaps_split_by_kind
+from ganger.store.bounded_store import BoundedStore
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.log import EventLog
-from ganger.why.bounded_store import BoundedStore
 
 MAX_BYTES: Final = 32 * 2**20
 _BYTES_OF_ENTRY: Final = 200

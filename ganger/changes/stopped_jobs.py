@@ -8,6 +8,7 @@ from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube import kinds
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND
@@ -29,7 +30,6 @@ from ganger.report.rows import JobRow
 from ganger.why.blame.preemption import blame_for_preemption, repeat_preemption
 from ganger.why.blame.stopping_changes import explains_stop, names_no_reason
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 
 _LONGEST_MOVE_US: Final = 300 * SECOND
 _PROMPT_DRAIN_US: Final = 60 * SECOND

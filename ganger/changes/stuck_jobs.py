@@ -16,6 +16,7 @@ from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import LATEST, SECOND
@@ -39,7 +40,6 @@ from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.retries import case_at_next_try, deactivation_time, was_rejected_by_check
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.question import job_conclusions
 from ganger.why.waiting.many_jobs import ManyJobs, is_counted_by_its_jobs

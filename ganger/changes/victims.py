@@ -7,12 +7,12 @@ from typing import NamedTuple, TypeAlias, TypeVar
 
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import first_few
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.changes import Blame, Change, Operation
 from ganger.interpreting.findings.finding import Remedy
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.waiting.failed_checks import CheckGuard
 
 OnProgress: TypeAlias = Callable[[str, int, int], None]

@@ -9,13 +9,13 @@ from ganger.changes.items import JobHarm
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.stuck_jobs import WaitingJob, first_remedy_of
 from ganger.changes.victims import HarmSearch, Victim
+from ganger.counterfactuals.search_budget import BudgetExhausted
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.why.blame.jobs_ahead import Place, place_among_equals
 from ganger.why.blame.search import CUT_SHORT
 from ganger.why.blame.waiting_job import blame_for_wait
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import BudgetExhausted
 
 
 def delayed_jobs(

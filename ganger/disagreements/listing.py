@@ -26,8 +26,8 @@ from ganger.interpreting.describing.event_summaries import describe_advice
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
-from ganger.why.trial.dry_run_scheduler import DryRunScheduler
-from ganger.why.trial.trial import Trial
+from ganger.trial.dry_run_scheduler import DryRunScheduler
+from ganger.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
 from ganger.worker.object_views import record_of

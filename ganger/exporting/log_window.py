@@ -40,6 +40,7 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
+from ganger.explaining.explain import last_attempt_position
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
 from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.store.beginnings import LogStart, LogStartWithEvents, StateLine
@@ -47,7 +48,6 @@ from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.damage import require_intact_events
 from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
 from ganger.store.skipped_damage import skipping_damage
-from ganger.why.explaining.explain import last_attempt_position
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 

@@ -45,6 +45,8 @@ from ganger.domain.objects import PodStage
 from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
+from ganger.explaining.explain import explain
+from ganger.explaining.recorded_attempt import RecordedAttempt
 from ganger.exporting.log_window import attempt_positions_of_queue, explaining_attempt_position
 from ganger.history.history import require_attempt_payload
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
@@ -53,8 +55,6 @@ from ganger.replay.decision_replayer import decode_logged_attempt
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
-from ganger.why.explaining.explain import explain
-from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.object_views import Record, as_api_object, manifest_in, record_of, records_of
 
 ProgressCallback = Callable[[int], None]

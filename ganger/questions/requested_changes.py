@@ -22,14 +22,14 @@ from ganger.questions.manifest_files import Manifests, PastedText, add_location_
 from ganger.questions.named_objects import ResolvedName, is_well_known_kind, require_objects_exist
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.questions.targets import NamedObject, NameQuery
+from ganger.trial.editing import read_only_kind_of_manifest
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, job_of_gang_without_pods, parse_kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
-from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.whatif.unknown_kinds import is_passed_to_whatif_unchanged, results_for_unknown_job_kinds
 from ganger.whatif.whatif import DEADLINE_S, strip_version_fields
-from ganger.why.trial.editing import read_only_kind_of_manifest
+from ganger.why.submitted.pod_dry_run import PodDryRun
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

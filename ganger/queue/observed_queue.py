@@ -20,6 +20,7 @@ from ganger.domain.objects import Group
 from ganger.domain.queue.queue import Lane
 from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.state import State
+from ganger.explaining.members_that_differ import cause_of_member_mismatch
 from ganger.history.gaps import describe_gaps_at
 from ganger.interpreting.describing.queue_listing import (
     BINDING,
@@ -35,10 +36,9 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
+from ganger.trial.admitted_gangs import planned_size_and_priority
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
-from ganger.why.explaining.members_that_differ import cause_of_member_mismatch
-from ganger.why.trial.admitted_gangs import planned_size_and_priority
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster import Cluster
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import format_amount_pair
@@ -19,7 +20,6 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Outlook
 from ganger.interpreting.findings.shortage import Unit
 from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter
-from ganger.reproduce.obstacles import Obstacles, obstacles_of, rank_nodes
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
@@ -29,7 +29,7 @@ from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.comparing.obstacles import Obstacles, obstacles_of, rank_nodes
 from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.question import job_conclusions
 from ganger.worker.clocks import VirtualClock

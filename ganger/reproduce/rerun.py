@@ -24,8 +24,8 @@ from ganger.interpreting.workloads.jobs.pods_of_jobs import (
     qualified_kind,
 )
 from ganger.interpreting.workloads.skipped_kinds import is_skipped_kind
+from ganger.trial.dry_run_scheduler import queue_entity_of
 from ganger.why.case.case import SCHEDULED_KINDS
-from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.batch import Batch
 
 _UNKNOWN_IMAGE: Final = "unknown"

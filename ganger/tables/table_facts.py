@@ -76,14 +76,14 @@ def _group_row_values_by_key(
     state: "State", kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
     from ganger.domain.queue.queue import Lane
-    from ganger.interpreting.describing.figures import VerdictKind
-    from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
-    from ganger.why.explaining.question import (
+    from ganger.explaining.question import (
         Question,
         build_quorum,
         count_ended_pods_by_group,
         group_verdict,
     )
+    from ganger.interpreting.describing.figures import VerdictKind
+    from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
 
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None

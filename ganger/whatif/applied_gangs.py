@@ -14,8 +14,8 @@ from ganger.interpreting.workloads.gang_systems.volcano import filter_pod_reques
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name
 from ganger.interpreting.workloads.jobs.unchecked_fields import unchecked_paths_of_pod_group
-from ganger.why.trial.as_observed import observed_events_for
-from ganger.why.trial.trial import Trial
+from ganger.trial.as_observed import observed_events_for
+from ganger.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

@@ -29,18 +29,18 @@ from ganger.interpreting.workloads.validation.batch_rules import cron_time_zone_
 from ganger.interpreting.workloads.validation.manifest_faults import raise_if_invalid, unknown_field_warnings
 from ganger.interpreting.workloads.validation.operators.registry import check_update_of_running_job
 from ganger.interpreting.workloads.validation.updates import validate_update
-from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
-from ganger.whatif.deleted_jobs import append_with_garbage
-from ganger.whatif.manifest_checks import validate_submitted_manifest
-from ganger.whatif.source_doubts import check_cluster_serves
-from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
-from ganger.why.trial.editing import (
+from ganger.trial.editing import (
     events_for_read_only_edit,
     job_before_edit,
     read_only_kind_of_manifest,
     ref_from_manifest,
 )
-from ganger.why.trial.trial import Trial
+from ganger.trial.trial import Trial
+from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
+from ganger.whatif.deleted_jobs import append_with_garbage
+from ganger.whatif.manifest_checks import validate_submitted_manifest
+from ganger.whatif.source_doubts import check_cluster_serves
+from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

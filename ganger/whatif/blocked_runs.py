@@ -4,6 +4,7 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import LATEST
@@ -19,14 +20,13 @@ from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.checks.awaited.stalled_jobs import job_exists
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_runs.cron_jobs import active_cron_jobs
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.changes.next_runs import BlockedRun, NextRuns
     from ganger.report.rows import JobRow
+    from ganger.why.next_runs.listing import BlockedRun, NextRuns
 
 _JOBS_NOT_READ: Final = (
     "The next runs of the jobs of the last seven days were not tested, since these were not read in time."
@@ -63,7 +63,7 @@ def runs_blocked_by_change(
     with_change = case_in_fork(forks[1], NO_JOB)
     if all(_is_harmless(each, with_change) for each in outcomes):
         return (), ()
-    from ganger.changes.next_runs import blocked_cron_runs
+    from ganger.why.next_runs.listing import blocked_cron_runs
 
     logged = Case(parent, parent.state_at(moment.position), moment.now, NO_JOB)
     without, changed = (replace(case_in_fork(fork, NO_JOB), original=logged) for fork in forks)
@@ -111,8 +111,8 @@ def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:
 def _blocked_runs_of_past_jobs(
     logged: Case, forks: tuple[Case, Case], late: Callable[[], bool]
 ) -> "NextRuns":
-    from ganger.changes.next_runs import NextRuns, blocked_next_runs
     from ganger.report.projection import ProjectionStopped, build_projection
+    from ganger.why.next_runs.listing import NextRuns, blocked_next_runs
 
     try:
         rows = build_projection(logged.cluster, logged.now - WEEK_US, logged.now, late).jobs
@@ -132,8 +132,8 @@ def _render_run(run: "BlockedRun") -> BlockedNextRun:
 def _doubts_about_trimmed_pods(
     runs: Sequence["JobRow"], outcomes: Sequence[RequestOutcome], without: Case, changed: Case
 ) -> Iterator[str]:
+    from ganger.changes.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
     from ganger.why.checks.creation.pod_security import level_in_label
-    from ganger.why.next_runs.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
 
     for outcome in outcomes:
         doubt = None

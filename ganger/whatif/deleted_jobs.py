@@ -13,8 +13,8 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.interpreting.workloads.registry import READ_KINDS
+from ganger.trial.job_removal import JobObjects, collect_garbage, objects_of_job, removal_events
 from ganger.why.case.case import Case
-from ganger.why.trial.job_removal import JobObjects, collect_garbage, objects_of_job, removal_events
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

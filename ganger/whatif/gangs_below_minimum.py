@@ -7,9 +7,9 @@ from ganger.domain.events.envelope import USER
 from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.member_counts import MemberCounts
 from ganger.domain.state.state import State
+from ganger.trial.admitted_gangs import policy_update_event
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.why.trial.admitted_gangs import policy_update_event
 
 
 class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):

@@ -20,13 +20,13 @@ from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.reader import PodRole
 from ganger.interpreting.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_GROUP
+from ganger.trial.job_removal import pod_deleted_event
 from ganger.whatif.deleted_jobs import append_with_garbage
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import KueueDecisions, case_in_fork, has_quota_reserved, simulate_kueue_cycles
-from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submissions import KueueAdmissionDecision, Submission, job_manifests_among, submit_job
-from ganger.why.trial.job_removal import pod_deleted_event
+from ganger.why.submitted.pod_dry_run import PodDryRun
 from ganger.worker.batch import RequestOutcome
 
 ASSUMED_LATER_ADMISSIONS: Final = (

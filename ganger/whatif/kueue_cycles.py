@@ -14,12 +14,12 @@ from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.queues.kueue.job_workloads import workload_of
 from ganger.interpreting.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.interpreting.workloads.queues.kueue.topology import TopologyRoom
+from ganger.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.whatif.forking.forks import Fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.dead_workloads import with_overdue_evictions
 from ganger.why.checks.common.outages import outage_of
 from ganger.why.checks.common.program_logs import KUEUE
-from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.worker.object_views import record_of
 
 

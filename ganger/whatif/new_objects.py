@@ -26,10 +26,15 @@ from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
 from ganger.interpreting.workloads.queues.kueue.reading import has_cluster_queues
 from ganger.interpreting.workloads.validation.manifest_faults import raise_if_invalid
+from ganger.trial.as_observed import observed_events_for
+from ganger.trial.editing import events_for_read_only_edit
+from ganger.trial.job_removal import pod_deleted_event
+from ganger.trial.job_submission import CreatedObjects, create_pods_with_gang
+from ganger.trial.planned_claims import PlannedClaims
+from ganger.trial.trial import Trial
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission
-from ganger.whatif.unchecked import unchecked_queue_clauses
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.submitted_job import (
@@ -38,12 +43,7 @@ from ganger.why.checks.submitted_job import (
     findings_at_stages,
     needs_change_or_is_unknown,
 )
-from ganger.why.trial.as_observed import observed_events_for
-from ganger.why.trial.editing import events_for_read_only_edit
-from ganger.why.trial.job_removal import pod_deleted_event
-from ganger.why.trial.job_submission import CreatedObjects, create_pods_with_gang
-from ganger.why.trial.planned_claims import PlannedClaims
-from ganger.why.trial.trial import Trial
+from ganger.why.submitted.unchecked import unchecked_queue_clauses
 from ganger.worker.batch import RequestOutcome
 
 MAX_SINGLE_PODS: Final = 100

@@ -5,6 +5,7 @@ from functools import partial
 from itertools import count, islice
 from typing import Final, NamedTuple
 
+from ganger.counterfactuals.more_nodes import driver_copy_edits, rewrite_as_new_node
 from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import NODE, not_found_error
@@ -12,9 +13,8 @@ from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.interpreting.findings.edits import ChangeObject
 from ganger.interpreting.workloads.jobs.owners import is_daemon_or_mirror_pod
+from ganger.trial.editing import apply_edit
 from ganger.whatif.drain import active_pods_on_nodes, replacement_pod_event
-from ganger.why.counterfactuals.more_nodes import driver_copy_edits, rewrite_as_new_node
-from ganger.why.trial.editing import apply_edit
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster, random_uid
 

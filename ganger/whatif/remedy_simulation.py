@@ -7,6 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.counterfactuals.goal import start_goal_for
+from ganger.counterfactuals.would_help import waiting_entity
 from ganger.domain.errors import NotFound
 from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import POD
@@ -23,6 +25,7 @@ from ganger.history.times.present import present_time
 from ganger.interpreting.describing.figures import LogMoment, format_subject
 from ganger.interpreting.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.trial.trial import Trial
 from ganger.whatif.forking.forks import attempt_schedule_of, create_forks, run_forks_in_lockstep
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder
 from ganger.whatif.forking.outcomes import WhatIfPart
@@ -30,10 +33,7 @@ from ganger.whatif.whatif import strip_version_fields
 from ganger.why.answer.explanation import HelpfulChange
 from ganger.why.answer.headline import remedies_of
 from ganger.why.answer.shown_remedies import render_remedies
-from ganger.why.counterfactuals.goal import start_goal_for
-from ganger.why.counterfactuals.would_help import waiting_entity
 from ganger.why.help_cache import FoundHelp, HelpCache, HelpQuestion, SearchResultCache, url_names_of_changes
-from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
 MOST_EVENTS: Final = 55_000

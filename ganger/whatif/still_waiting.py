@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.objects import POD_GROUP, Pod
+from ganger.explaining.explain import explain
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding
@@ -17,7 +18,6 @@ from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.explaining.explain import explain
 from ganger.why.waiting.failed_checks import CheckGuard
 
 _MOST_DIAGNOSES: Final = 20

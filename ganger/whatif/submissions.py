@@ -29,18 +29,12 @@ from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.interpreting.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.interpreting.workloads.validation.operators.registry import operator_doubts
+from ganger.trial.admitted_gangs import QueueAdditions
+from ganger.trial.editing import read_only_kind_of_manifest
+from ganger.trial.job_submission import JobController
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
-from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
 from ganger.whatif.submitted_jobs import STOPPED_BY_DEADLINE, SubmittedJob
-from ganger.whatif.unchecked import (
-    adjust_for_extender,
-    describe_applied_copy,
-    describe_unread_gang,
-    job_assumption_sentences,
-    may_fit_across_flavors,
-    unchecked_job_clauses,
-)
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.room_once_admitted import RULES_OF_GROUPS
@@ -50,9 +44,15 @@ from ganger.why.checks.scheduling.shared_disks import (
     findings_of_simulated_placement,
 )
 from ganger.why.checks.submitted_job import CheckedObjects, check_created_objects, needs_change_or_is_unknown
-from ganger.why.trial.admitted_gangs import QueueAdditions
-from ganger.why.trial.editing import read_only_kind_of_manifest
-from ganger.why.trial.job_submission import JobController
+from ganger.why.submitted.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
+from ganger.why.submitted.unchecked import (
+    adjust_for_extender,
+    describe_applied_copy,
+    describe_unread_gang,
+    job_assumption_sentences,
+    may_fit_across_flavors,
+    unchecked_job_clauses,
+)
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

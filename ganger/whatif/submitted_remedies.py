@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import SubmitAgain
@@ -17,11 +18,9 @@ from ganger.interpreting.findings.finding import Finding, Remedy
 from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.interpreting.findings.shown import ShownFinding, render_finding
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unchecked import with_ample_extender_resources
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.question import findings_with_remedies
 from ganger.why.remedies.proving import RemedyResults
@@ -30,6 +29,7 @@ from ganger.why.remedies.unsubmitted_jobs import (
     commands_to_manifest_edits,
     fork_only_objects,
 )
+from ganger.why.submitted.unchecked import with_ample_extender_resources
 
 _TEMPLATE_KINDS: Final = (Fix.CHANGE_TEMPLATE, Fix.USE_OTHER_NODES)
 

@@ -15,9 +15,9 @@ from ganger.interpreting.workloads.user_job_kinds import (
     logged_job_kinds,
     readers_after_apply,
 )
+from ganger.trial.editing import read_only_kind_of_manifest
 from ganger.whatif.applied_gangs import is_third_party_pod_group
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.why.trial.editing import read_only_kind_of_manifest
 
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 

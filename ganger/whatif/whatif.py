@@ -55,7 +55,6 @@ from ganger.whatif.gated_gangs import gated_gang_outcomes
 from ganger.whatif.kueue_admissions import ASSUMED_LATER_ADMISSIONS, AdmissionComparison
 from ganger.whatif.new_objects import admit_new_objects
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
-from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.refusals_in_namespace import NamespaceRefusals
 from ganger.whatif.simulation import Simulation
 from ganger.whatif.source_doubts import find_unserved_objects, with_source_doubt
@@ -67,8 +66,9 @@ from ganger.whatif.submitted_results import (
     submission_result,
     with_warnings_and_doubts,
 )
-from ganger.whatif.unchecked import doubts_by_namespace
 from ganger.why.case.case import NO_JOB, Case
+from ganger.why.submitted.pod_dry_run import PodDryRun
+from ganger.why.submitted.unchecked import doubts_by_namespace
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 

@@ -6,16 +6,16 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import always_visible
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.edits import Edit
 from ganger.interpreting.findings.finding import Finding, Remedy
+from ganger.store.bounded_store import BoundedStore
 from ganger.why.answer.explanation import Explanation, HelpfulChange
-from ganger.why.bounded_store import BoundedStore
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import search_budget, why
 from ganger.why.remedies.proving import RemedyResults
 from ganger.worker.cluster import Cluster

@@ -6,11 +6,13 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeAlias
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.phrase import Audience, Phrase, Ref, RefList, always_visible, phrase
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.explaining.analysis import Analysis
 from ganger.history.gaps import add_gaps_to_not_found, asking_about_moment, describe_gaps_at
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
 from ganger.history.stops import stops_of_job
@@ -22,6 +24,7 @@ from ganger.interpreting.describing.stop_words import describe_last_eviction
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Stage
 from ganger.store.skipped_damage import left_out_if_unreadable
+from ganger.trial.dry_run_scheduler import queue_entity_of
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
@@ -31,12 +34,9 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.cron_runs import is_cron_job
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.analysis import Analysis
 from ganger.why.next_steps.adding import with_next_steps, with_waiting_advice
 from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedies
-from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 

@@ -5,11 +5,11 @@ from unittest.mock import Mock
 import pytest
 
 from ganger.cli.main import run
+from ganger.counterfactuals import search_budget
 from ganger.domain.kube.times import SECOND
 from ganger.store.errors import StoreError
 from ganger.why.case.case import Case
 from ganger.why.checks import runner
-from ganger.why.counterfactuals import search_budget
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.commands.agent import in_process

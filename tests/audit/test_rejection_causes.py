@@ -181,7 +181,7 @@ def test_detail_names_the_node_that_cannot_be_used(sqlite_store):
 
 def test_failed_check_is_named_and_spares_the_list(sqlite_store, monkeypatch):
     record = Advising(sqlite_store, node("n1"), refused(pod("big", cpu="9")))
-    monkeypatch.setattr("ganger.why.counterfactuals.search_budget.SURVIVED_ERRORS", (Exception,))
+    monkeypatch.setattr("ganger.counterfactuals.search_budget.SURVIVED_ERRORS", (Exception,))
     monkeypatch.setattr(examination, "findings_of", lambda _: 1 / 0)
 
     (item,) = explained(record.cluster)

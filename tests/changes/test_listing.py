@@ -4,13 +4,13 @@ import pytest
 
 from ganger.changes import stuck_jobs
 from ganger.changes.listing import ChangesSearch, list_changes
+from ganger.counterfactuals import search_budget
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.history.times.moments import Moment
 from ganger.testing.manifests import node, pod
-from ganger.why.counterfactuals import search_budget
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import owned
 from support.paths import DATA

@@ -9,8 +9,8 @@ from itertools import count
 import pytest
 
 from ganger.changes.listing import list_changes
-from ganger.changes.next_runs import NONE_TESTED, NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.changes.wording import ChangesWording
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
@@ -20,8 +20,8 @@ from ganger.report.projection import build_projection
 from ganger.testing.manifests import GPU, composite, group, group_with_pods
 from ganger.why.blame.last_run import changes_before_next_run
 from ganger.why.case.case import NO_JOB, Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_runs.blocked_run import RunBlame
+from ganger.why.next_runs.listing import NONE_TESTED, NextRuns, blocked_cron_runs, blocked_next_runs
 from support.commands.cli_world import Ganger
 from support.objects import devices
 from support.objects.job_objects import condition, new_job, owned

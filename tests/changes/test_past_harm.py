@@ -9,13 +9,13 @@ import pytest
 from ganger.changes import stuck_jobs
 from ganger.changes.listing import list_changes
 from ganger.changes.past_harm import PastHarm
+from ganger.counterfactuals import search_budget
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.history import stops
 from ganger.history.times.moments import Moment
 from ganger.testing.manifests import node, pod
-from ganger.why.counterfactuals import search_budget
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.running.breaking_pools import POOLS, node_of, play

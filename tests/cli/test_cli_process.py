@@ -273,7 +273,7 @@ UNREAD = {
 """What no command needs that reads an SQLite file of today."""
 DECIDING = {
     "ganger.interpreting.admission.admit",
-    "ganger.why.explaining.explain",
+    "ganger.explaining.explain",
     "ganger.domain.cycle",
     "ganger.domain.scheduling.preemption",
 }

@@ -1,10 +1,10 @@
 """`whatif` on a saved cluster: with another policy, and with a fault of ganger."""
 
 from ganger.cli.main import run
+from ganger.counterfactuals import search_budget
 from ganger.domain.events import PodDeleted
+from ganger.trial.trial import Trial
 from ganger.whatif import whatif
-from ganger.why.counterfactuals import search_budget
-from ganger.why.trial.trial import Trial
 from support.paths import DATA, REPO
 
 COPIES = DATA / "copies"

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.why.counterfactuals.rivals import FreeNode, min_pods_fitting_after_rivals
+from ganger.counterfactuals.rivals import FreeNode, min_pods_fitting_after_rivals
 
 
 def amounts(least, most):

@@ -2,13 +2,13 @@
 
 import pytest
 
-from ganger.audit.story.rivals import Rivals
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
 from ganger.history.timeline import build_timeline
 from ganger.queue.listing import queue_listing_of
+from ganger.why.outlook.past_rivals import Rivals
 from support.objects.build import group, node, pod
 from support.running.live_cluster import Live
 

@@ -8,10 +8,10 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec import UNSET
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.interpreting.findings.finding import Outlook
 from ganger.why.answer.headline import headline_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
 from support.comparing.busy_sums import BusySums, can_start, running_jobs

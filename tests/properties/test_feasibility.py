@@ -17,7 +17,7 @@ from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.state import State
-from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
+from ganger.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
 from support.objects.trees import group_with_pods, topology_constraint
 from support.questions.analysis import analysis_of

@@ -17,9 +17,9 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.why.explaining.detail_levels import node_overview
-from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.explaining.repeated_attempt import RepeatedAttempt, siblings_lean_could_help
+from ganger.explaining.detail_levels import node_overview
+from ganger.explaining.recorded_attempt import RecordedAttempt
+from ganger.explaining.repeated_attempt import RepeatedAttempt, siblings_lean_could_help
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import child_composite, group_with_pods, topology_constraint
 from support.questions.analysis import analysis_of

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import KindListed
 from ganger.domain.kube.kinds import NODE, VOLUME_KINDS
 from ganger.domain.kube.phrase import Ref
@@ -15,7 +16,6 @@ from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.whatif import whatif
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
 from support.objects import devices, volumes

@@ -6,6 +6,7 @@ from itertools import combinations
 import pytest
 
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.interpreting.findings.finding import Fix
 from ganger.interpreting.findings.shortage import Horizon, Unit
@@ -13,7 +14,6 @@ from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import build_explanation
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import findings_with_remedies, why_job
 from support.comparing.room_sums import GPU, RoomSums, group_of, node_of, owner_of, shape_of
 from support.objects.crowded_pools import ROOT, TEAM, CrowdedPools

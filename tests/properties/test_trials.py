@@ -7,6 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.counterfactuals.goal import start_goal_for
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import device_view
 from ganger.domain.reducer import fold
@@ -15,9 +17,7 @@ from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.findings.edits import DeleteObject, PutObject
 from ganger.store.engine import open_store
-from ganger.why.counterfactuals.goal import start_goal_for
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.trial.trial import Trial, budget_interrupts_cel
+from ganger.trial.trial import Trial, budget_interrupts_cel
 from support.objects.build import group, node, pod
 from support.objects.strategies import priority_class
 from support.running.live_cluster import Live

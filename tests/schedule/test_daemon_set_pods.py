@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.cli.main import run
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.kube.kinds import kind_named
@@ -23,7 +24,6 @@ from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
 from ganger.testing.differences import derived_indexes
 from ganger.testing.memory_cluster import entities_with_missed_retry
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from support.running.binding_world import BindingWorld
 from support.suite.rounds import rounds

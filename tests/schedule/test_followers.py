@@ -6,6 +6,7 @@ from io import BytesIO
 import msgspec
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
@@ -23,7 +24,6 @@ from ganger.schedule.status_reporter import GangsBelowMinimum
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why, why_job
 from ganger.worker.cluster import Cluster
 from support.objects.leaders import JOB_SET, LWS, RACK, group_of_set, job_of_set

@@ -6,6 +6,7 @@ import pytest
 
 from ganger.api.monitoring.metrics import Metrics
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.errors import Forbidden
@@ -24,7 +25,6 @@ from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
 from ganger.whatif.whatif import whatif
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

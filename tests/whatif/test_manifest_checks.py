@@ -12,9 +12,9 @@ from ganger.interpreting.workloads.validation.manifest_faults import (
     describe_possible_mistakes,
     manifest_faults,
 )
+from ganger.trial.editing import read_only_kind_of_manifest
 from ganger.whatif.apply_manifests import validate_update
 from ganger.whatif.manifest_checks import validate_submitted_manifest
-from ganger.why.trial.editing import read_only_kind_of_manifest
 from support.commands.cli_world import Ganger
 from support.objects.submitted_manifests import (
     CLAIM,

@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.whatif.apply_manifests import apply_to_fork
-from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.whatif import whatif
+from ganger.why.submitted.pod_dry_run import PodDryRun
 from support.objects.sample_jobs import SAMPLES
 from support.objects.submitted_jobs import cluster_of
 from support.running.observed import added, observed

@@ -10,10 +10,10 @@ from ganger.interpreting.findings.finding import Effect
 from ganger.testing.manifests import node
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
-from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submitted_jobs import DryRun
 from ganger.whatif.whatif import whatif
 from ganger.why.checks.creation.webhooks import RefusedByWebhookCheck
+from ganger.why.submitted.pod_dry_run import PodDryRun
 from support.objects.build import VIRTUAL_START_US
 from support.objects.submitted_jobs import job, lone_pod, spec_of, thing
 from support.running.advising import Advising, bound

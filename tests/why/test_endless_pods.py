@@ -5,9 +5,9 @@ import pytest
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.story import build_story_page
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.history.excerpt import Excerpt
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
 from ganger.worker.clocks import VirtualClock

@@ -6,10 +6,10 @@ import pytest
 from msgspec import json
 
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals import more_nodes, search_budget
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience
 from ganger.why.answer.headline import describe_remedy, headline_of, rival_jobs_caveat
-from ganger.why.counterfactuals import more_nodes, search_budget
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.build import group, node, pod
 from support.objects.job_objects import NODE, batch_job, owned

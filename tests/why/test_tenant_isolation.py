@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import budget, group, node, pod, priority_class
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why, why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

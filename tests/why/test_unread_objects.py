@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.why.answer.explanation import Explanation
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from support.objects.build import node, pod
 from support.running.observed import RECORDINGS, Change, added, observed, read_changes

@@ -10,13 +10,13 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.explaining.proofs.feasibility import NOT_FOUND, check_feasibility
 from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import Manifest, configuration, group, group_with_pods, node, pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
-from ganger.why.explaining.proofs.feasibility import NOT_FOUND, check_feasibility
 from ganger.worker.object_views import as_api_object
 from support.objects.claiming import (
     CLASSES,

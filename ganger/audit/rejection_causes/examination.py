@@ -25,11 +25,11 @@ from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.store.bounded_store import BoundedStore
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.answer.concluding import shown_findings_and_prospect
 from ganger.why.answer.outlook import with_figures_of_headlines
-from ganger.why.bounded_store import BoundedStore
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.waiting.failed_checks import CheckGuard

@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from ganger.audit.story.past_job import PastJob
-from ganger.audit.story.rivals import Release
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.objects import Pod
 from ganger.history.followed_pods import lives_of_pods
@@ -19,6 +18,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.outlook.past_rivals import Release
 
 _MAX_TESTS: Final = 24
 """Copies of the cluster that are checked for one wait."""

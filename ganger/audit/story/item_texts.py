@@ -11,7 +11,6 @@ from ganger.audit.story.credit import Placement, needed_freers, placement_at, sp
 from ganger.audit.story.event_runs import EventRun
 from ganger.audit.story.items import StoryItem
 from ganger.audit.story.past_job import MAX_MOMENTS, LaterCause, PastJob, first_blocking_finding
-from ganger.audit.story.rivals import Release, Rivals
 from ganger.audit.story.steps import (
     CHOSEN,
     GOT_ROOM,
@@ -51,6 +50,7 @@ from ganger.why.answer.shown_changes import (
     render_changes,
     render_operation,
 )
+from ganger.why.outlook.past_rivals import Release, Rivals
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""

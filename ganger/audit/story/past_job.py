@@ -10,9 +10,9 @@ from msgspec import structs
 from ganger.audit.reexamination import KnownReasons, RefusalSign, WaitTurns
 from ganger.audit.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
 from ganger.audit.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
-from ganger.audit.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
 from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
@@ -44,7 +44,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.shortage.holders import Occupants
 from ganger.why.checks.shortage.record import with_holders
-from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.outlook.past_rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.worker.cluster import Cluster
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
 from ganger.worker.object_views import record_of

@@ -9,7 +9,6 @@ from msgspec import UNSET
 from ganger.audit.story.item_texts import build_story_item
 from ganger.audit.story.items import StoryItem, StoryPage
 from ganger.audit.story.past_job import PastJob
-from ganger.audit.story.rivals import Rivals
 from ganger.audit.story.steps import StoryStep
 from ganger.audit.story.summary import summarize_life
 from ganger.domain.events import ObjectObserved
@@ -27,6 +26,7 @@ from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.shown_stops import render_stops
+from ganger.why.outlook.past_rivals import Rivals
 
 _JOB: Final = BatchJobReader.declared
 

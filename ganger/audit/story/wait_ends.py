@@ -14,7 +14,6 @@ from msgspec import structs
 
 from ganger.audit.story.credit import Placement, is_of_unused_node, needed_changes
 from ganger.audit.story.past_job import PastJob
-from ganger.audit.story.rivals import Release
 from ganger.audit.story.steps import key_of_cause
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.phrase import Ref, refs_in
@@ -30,6 +29,7 @@ from ganger.store.chain import StoredEvent
 from ganger.why.blame.undoing import OBJECT_ACTIONS, UndoneCopies
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
+from ganger.why.outlook.past_rivals import Release
 
 LONGEST_REACTION_US: Final = 300 * SECOND
 """Another scheduler retries a Pod within this time."""

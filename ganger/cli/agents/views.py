@@ -33,6 +33,7 @@ from ganger.cli.agents.results import (
 )
 from ganger.cli.agents.shared_fields import Fields
 from ganger.cli.console import staleness_notes
+from ganger.cli.text.stop_lines import all_stop_lines
 from ganger.cli.text.whatif import (
     describe_start_shift,
     kueue_admission_lines,
@@ -60,7 +61,6 @@ from ganger.why.answer.headline import (
     warnings_not_yet_shown,
 )
 from ganger.why.answer.shown_changes import describe_search_limits
-from ganger.why.answer.stop_lines import all_stop_lines
 from ganger.why.waiting.overview_items import UnstartedJob
 
 _MAX_CAPACITY_USERS: Final = 5

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from ganger.cli.console import STATUS_COLOURS
 from ganger.cli.source.flags import hint_command_at_same_moment
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
+from ganger.cli.text.stop_lines import all_stop_lines, stops_line
 from ganger.domain.kube.wording import shorten_message
 from ganger.interpreting.findings.finding import Effect, Fix, Outlook, Stage
 from ganger.interpreting.findings.shortage import Horizon
@@ -34,7 +35,6 @@ from ganger.why.answer.headline import (
     without_side_remarks,
 )
 from ganger.why.answer.shown_changes import change_lines, describe_search_limits
-from ganger.why.answer.stop_lines import all_stop_lines, stops_line
 from ganger.why.answer.wait_lines import format_past_time, format_time_since
 
 

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Literal, TypeAlias
 
+from ganger.counterfactuals.goal import StartGoal
 from ganger.domain.events import Event
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
@@ -14,7 +15,6 @@ from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.why.counterfactuals.goal import StartGoal
 
 Activity: TypeAlias = Literal["waits", "runs"]
 

@@ -21,13 +21,13 @@ from ganger.domain.events import (
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
+from ganger.explaining.explain import explain
 from ganger.history.recent_versions import is_dump
 from ganger.interpreting.describing.advice import advice_on_entity
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
-from ganger.why.explaining.explain import explain
 
 CANNOT_TELL = "CannotTell"
 """The verdict for Pods that got nodes in a fork although their volumes or devices were not read."""

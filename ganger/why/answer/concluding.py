@@ -8,6 +8,7 @@ from msgspec import UNSET
 from ganger.advising.not_judged import QUOTA
 from ganger.domain.kube.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.explaining.analysis import Analysis
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.interpreting.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
@@ -27,7 +28,6 @@ from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings, warnings_after_start
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
-from ganger.why.explaining.analysis import Analysis
 from ganger.why.outlook.prospect import Prospect, prospect_of
 from ganger.why.remedies.proving import RemedyResults
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Audience, Phrase, join_phrases
 from ganger.domain.kube.wording import HIDDEN
+from ganger.explaining.analysis import Analysis, RootCause
 from ganger.history.wait import WaitSummary
 from ganger.interpreting.describing.figures import (
     Attempt,
@@ -37,7 +38,6 @@ from ganger.why.answer.shown_changes import render_changes
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.answer.shown_stops import StopConclusions, render_stop_summary, render_stops
 from ganger.why.case.warnings import ObjectWarning
-from ganger.why.explaining.analysis import Analysis, RootCause
 
 _Job = TypeVar("_Job", Holder, Overtaker)
 

@@ -11,6 +11,7 @@ from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import Group, Pod
+from ganger.explaining.analysis import Analysis, RootCause
 from ganger.history.stops import stops_of_job
 from ganger.interpreting.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall
@@ -25,7 +26,6 @@ from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
-from ganger.why.explaining.analysis import Analysis, RootCause
 
 
 def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> SchedulingStatus:

@@ -11,25 +11,25 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from msgspec import json, structs
 
+from ganger.counterfactuals.rivals import needs_only_resources
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.queue.queue import Entity
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.trial.trial import Trial
 from ganger.why.blame.new_submission import case_submitted_anew
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.rivals import needs_only_resources
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.outlook.competing_jobs import (
     competitors_in_gang_queue,
     job_of_pod_or_entity,
     scheduling_order_key,
 )
-from ganger.why.trial.trial import Trial
 
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload

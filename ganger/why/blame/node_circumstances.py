@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import SECOND
+from ganger.explaining.bad_conditions import bad_conditions_by_node
 from ganger.interpreting.describing.operations import is_note
 from ganger.interpreting.findings.changes import Action, Blame, Change
 from ganger.why.blame.operations import lasting_changes
 from ganger.why.case.case import Case
-from ganger.why.explaining.bad_conditions import bad_conditions_by_node
 
 _SAME_TIME_US: Final = 900 * SECOND
 

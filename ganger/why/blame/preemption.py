@@ -9,6 +9,7 @@ from functools import partial
 
 from msgspec import structs
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.history.preemptors import nominated_preemptor
 from ganger.history.recent_versions import WEEK_US
 from ganger.interpreting.describing.operations import is_note
@@ -19,7 +20,6 @@ from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.why.blame.operations import changes_made_since
 from ganger.why.blame.stopping_changes import was_in_effect
 from ganger.why.case.case import NO_JOB, Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 
 
 def blame_for_last_preemption(case: Case, stop: Stop, budget: SearchBudget) -> Blame:

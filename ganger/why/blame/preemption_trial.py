@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.scheduling.decision import Decision
 from ganger.history.stops import view_of_run
@@ -20,7 +21,6 @@ from ganger.why.blame.undo_search import Judge, Outcome, may_concern, search_cha
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.queued_workload import build_queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.worker.object_views import record_of
 
 NOT_REPEATED: Final = "its preemption could not be repeated on a copy of the cluster"

@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.history.recent_versions import is_dump
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.finding import Finding, Outlook, Stage
@@ -12,7 +13,6 @@ from ganger.interpreting.findings.stops import PREEMPTIONS
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.outlook.prospect import prospect_of
 
 CUT_SHORT: Final = "the search ended before all changes were tested"

@@ -9,6 +9,7 @@ from functools import partial
 
 from msgspec import structs
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.finding import Finding
 from ganger.why.blame.harmless_changes import follow_deactivation, has_started_despite
@@ -18,7 +19,6 @@ from ganger.why.blame.undo_search import Judge, may_concern, outcome_alone, sear
 from ganger.why.blame.unusable_nodes import without_unusable_nodes
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.outlook.prospect import ends_of_other_jobs
 
 

@@ -28,6 +28,8 @@ from typing import Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.counterfactuals.trials import minimal_subset
 from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.interpreting.describing.operations import join_changes
 from ganger.interpreting.describing.recoveries import without_dips
@@ -36,19 +38,17 @@ from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Finding, Outlook, Stage
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.workloads.kind_traits import traits_of
+from ganger.trial.trial import budget_interrupts_cel
 from ganger.why.blame.new_submission import case_submitted_anew
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
 from ganger.why.blame.node_circumstances import with_circumstances
 from ganger.why.blame.operations import operations_of
 from ganger.why.blame.undoing import OBJECT_ACTIONS, UndoneCopies
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.counterfactuals.trials import minimal_subset
 from ganger.why.outlook.prospect import (
     findings_left_for_job_alone,
     prospect_on,
 )
-from ganger.why.trial.trial import budget_interrupts_cel
 
 _MAX_TRIALS: Final = 400
 _FIRST_BATCHES: Final = 8

@@ -7,6 +7,7 @@ the job, and how the job differs from that run. A change is harm only if the job
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.wording import plural
 from ganger.interpreting.describing.operations import join_changes
 from ganger.interpreting.findings.changes import Blame, Change
@@ -20,7 +21,6 @@ from ganger.why.blame.stopping_changes import WATCH_SKEW_US
 from ganger.why.blame.stuck_job import blame_for_stuck_job
 from ganger.why.blame.undo_search import Outcome, outcome_alone
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 
 
 def untested_blame(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:

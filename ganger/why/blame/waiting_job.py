@@ -10,6 +10,7 @@ from functools import partial
 
 from msgspec import structs
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.interpreting.findings.changes import Blame, BlamedHarm, Change
 from ganger.interpreting.findings.finding import Finding
 from ganger.why.blame.harmless_changes import comes_before, follow_deactivation
@@ -19,7 +20,6 @@ from ganger.why.blame.operations import lasting_changes, may_have_changes_since
 from ganger.why.blame.undo_search import Outcome, may_concern, outcome_alone, search_changes, with_operations
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
-from ganger.why.counterfactuals.search_budget import SearchBudget
 
 
 def blame_for_wait(

@@ -4,8 +4,8 @@ from collections import Counter
 from typing import NamedTuple
 
 from ganger.domain.objects import Group
+from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import Case
-from ganger.why.trial.setbacks import is_termination_overdue
 
 
 class Shortfall(NamedTuple):

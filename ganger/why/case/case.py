@@ -13,6 +13,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NAMESPACE, POD, POD_GR
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.explaining.analysis import Analysis
 from ganger.history.lookup.jobs import top_level_job_of
 from ganger.interpreting.findings.edits import Edit
 from ganger.interpreting.findings.finding import Quoted
@@ -23,10 +24,9 @@ from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of, 
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
+from ganger.trial.dry_run_scheduler import SharedStateCopy
+from ganger.trial.trial import Trial
 from ganger.why.case.scheduling_unit import SchedulingUnit
-from ganger.why.explaining.analysis import Analysis
-from ganger.why.trial.dry_run_scheduler import SharedStateCopy
-from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -113,7 +113,7 @@ class Case:
             return None
         trial = self.trial()
         if self.needs_one_pod and isinstance(record, Group) and record.min_count > 1 and self.job.pending:
-            from ganger.why.trial.admitted_gangs import assume_basic_policy
+            from ganger.trial.admitted_gangs import assume_basic_policy
 
             trial = assume_basic_policy(trial.fork(), record)  # it is a Workload of Kueue
             record = trial.state.groups[record.key]

@@ -16,19 +16,19 @@ from ganger.advising.unread_objects import find_unread_nodes, was_ever_in_log
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.domain.state.gating import BELOW_MINIMUM, is_in_gang_of_its_label
+from ganger.explaining.analysis import Analysis
+from ganger.explaining.detail_levels import add_repeated_details
+from ganger.explaining.explain import explain
+from ganger.explaining.repeated_attempt import RepeatedAttempt
 from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.read_scope import forbidden_resources
 from ganger.store.skipped_damage import left_out_if_unreadable
+from ganger.trial.dry_run_scheduler import Admission, DryRunDecision, DryRunScheduler, SharedStateCopy
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import messages_match_cause
 from ganger.why.case.scheduler_reports import SchedulerReports
-from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.detail_levels import add_repeated_details
-from ganger.why.explaining.explain import explain
-from ganger.why.explaining.repeated_attempt import RepeatedAttempt
-from ganger.why.trial.dry_run_scheduler import Admission, DryRunDecision, DryRunScheduler, SharedStateCopy
 
 
 class UnknownReason(NamedTuple):

@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import astuple, replace
 
 from ganger.advising.scheduler_verdicts import HasManifests, is_declared_by_labels
+from ganger.counterfactuals.anti_affinity import AntiAffinityIndex
 from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.objects import Group, Pod, StatusCondition
@@ -28,7 +29,6 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.past_cluster import read_attempt_if_intact
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
-from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex
 
 _MAX_CACHED_CASES: Final = 500
 """The number of kinds of job whose first Case is cached. Each has its whole analysis."""

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import gang_system_adapter, is_declared_by_labels
+from ganger.counterfactuals.deletions import deletion_remedy
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
@@ -22,11 +23,10 @@ from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.workloads.jobs.job_view import JobView
 from ganger.interpreting.workloads.jobs.reader import FieldPath, JobFacts, JobPart, PodRole
 from ganger.interpreting.workloads.trimming.trimmed_objects import KAI_MINIMUM
+from ganger.trial.edited_jobs import can_edit_template_labels
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_group_ref
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.counterfactuals.deletions import deletion_remedy
-from ganger.why.trial.edited_jobs import can_edit_template_labels
 
 _SIZE_FIELDS: Final = ("parallelism", "replicas")
 """The fields beside a template that give the number of its Pods."""

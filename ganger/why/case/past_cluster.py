@@ -18,6 +18,21 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
+from ganger.explaining.analysis import Analysis
+from ganger.explaining.detail_levels import (
+    add_repeated_details,
+    with_eviction_details,
+    with_replay_mismatch_note,
+)
+from ganger.explaining.explain import (
+    explain,
+    explain_deleted,
+    explain_system_priority_class,
+    last_attempt_position,
+)
+from ganger.explaining.question import Binding, Evicted, build_object_ref
+from ganger.explaining.recorded_attempt import RecordedAttempt
+from ganger.explaining.repeated_attempt import RepeatedAttempt, is_attempt_worth_replaying
 from ganger.history.history import (
     BOUND_EVENT_TYPES,
     NODE_ASSIGNMENT_TYPES,
@@ -36,22 +51,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT
 from ganger.store.skipped_damage import dropped_at_damage, left_out_if_unreadable, skip_or_raise
-from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.detail_levels import (
-    add_repeated_details,
-    with_eviction_details,
-    with_replay_mismatch_note,
-)
-from ganger.why.explaining.explain import (
-    explain,
-    explain_deleted,
-    explain_system_priority_class,
-    last_attempt_position,
-)
-from ganger.why.explaining.question import Binding, Evicted, build_object_ref
-from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.explaining.repeated_attempt import RepeatedAttempt, is_attempt_worth_replaying
-from ganger.why.trial.dry_run_scheduler import EventPrefetcher
+from ganger.trial.dry_run_scheduler import EventPrefetcher
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_record_of
 

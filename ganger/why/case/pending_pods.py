@@ -9,8 +9,8 @@ from ganger.domain.kube.alpha_groups import WorkloadRef, workload_ref_of
 from ganger.domain.objects import Group, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.trial.dry_run_scheduler import group_of_record, queue_entity_of
-from ganger.why.trial.trial import Trial
+from ganger.trial.dry_run_scheduler import group_of_record, queue_entity_of
+from ganger.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
 

@@ -29,14 +29,14 @@ from ganger.interpreting.workloads.trimming.required_topologies import (
     pod_topology_requirements,
     resolve_gang_topology,
 )
+from ganger.trial.admitted_gangs import QueueAdditions
+from ganger.trial.job_submission import JobController
+from ganger.trial.planned_claims import group_claim_events
+from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
-from ganger.why.trial.admitted_gangs import QueueAdditions
-from ganger.why.trial.job_submission import JobController
-from ganger.why.trial.planned_claims import group_claim_events
-from ganger.why.trial.trial import Trial
 
 _RULES_OF_A_GROUP: Final = frozenset({"schedulingConstraints", "resourceClaims"})
 
@@ -159,7 +159,7 @@ class _JobPlanner(JobController):
         self._trial.apply_events(self._missing_pod_events(sets, group))
         for root in self._job.groups:
             if root.foreign:
-                from ganger.why.trial.volcano_kai_rules import resolve_topology_aliases
+                from ganger.trial.volcano_kai_rules import resolve_topology_aliases
 
                 resolve_topology_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
         state = self._trial.state

@@ -17,12 +17,12 @@ from ganger.domain.objects import Group
 from ganger.domain.queue.queue import Entity
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
+from ganger.trial.dry_run_scheduler import DryRunDecision
+from ganger.trial.trial import Trial
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.dry_run import DryRunCycle, UnknownReason
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, plan_job_with_all_pods
-from ganger.why.trial.dry_run_scheduler import DryRunDecision
-from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 

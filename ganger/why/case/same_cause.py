@@ -7,8 +7,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from ganger.explaining.analysis import RootCause
 from ganger.interpreting.describing.figures import CauseKind
-from ganger.why.explaining.analysis import RootCause
 
 _PATTERN_BY_CAUSE: Final = {
     CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",

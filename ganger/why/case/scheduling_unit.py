@@ -14,17 +14,17 @@ from ganger.domain.errors import PluginError
 from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.queue.queue import LastOutcome
+from ganger.explaining.analysis import Analysis
+from ganger.explaining.detail_levels import add_repeated_details
+from ganger.explaining.explain import explain
+from ganger.explaining.recorded_attempt import RecordedAttempt
+from ganger.explaining.repeated_attempt import RepeatedAttempt
 from ganger.interpreting.describing.figures import VerdictKind
+from ganger.trial.dry_run_scheduler import SharedStateCopy
 from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.past_cluster import PastCluster, with_replayed_attempt_details
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.scheduler_reports import SchedulerReports
-from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.detail_levels import add_repeated_details
-from ganger.why.explaining.explain import explain
-from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.explaining.repeated_attempt import RepeatedAttempt
-from ganger.why.trial.dry_run_scheduler import SharedStateCopy
 
 
 class SchedulingState(enum.Enum):

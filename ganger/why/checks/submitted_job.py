@@ -17,7 +17,7 @@ from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
 
 if TYPE_CHECKING:
-    from ganger.why.trial.job_submission import CreatedObjects
+    from ganger.trial.job_submission import CreatedObjects
 
 
 class CheckedObjects(NamedTuple):
@@ -54,7 +54,7 @@ def case_once_submitted(case: Case) -> Case:
         return case
     if case.unit is not None and case.unit.reported.waits_for_capacity:
         return case  # no Volcano runs on the copy, so its Pods would be in a gang that is never admitted
-    from ganger.why.trial.job_submission import JobController
+    from ganger.trial.job_submission import JobController
 
     controller = JobController(case.trial(), job, {})
     if not controller.knows_gang_of(job.missing):
@@ -77,7 +77,7 @@ def case_with_claims_retried(case: Case) -> Case:
     real = case.original
     if real is None or not (claims := _claims_that_lacked_a_class(case, real)):
         return case
-    from ganger.why.trial.retried_claims import events_of_retry
+    from ganger.trial.retried_claims import events_of_retry
 
     events = list(events_of_retry(real.trial(), case.trial(), claims))
     return _case_after(case, events) if events else case

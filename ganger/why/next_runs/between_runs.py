@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec import structs
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.history.wait import WaitSummary
@@ -24,7 +25,6 @@ from ganger.why.case.case import NO_JOB, Case
 from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job
 from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.started import job_pod_counts
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_runs.blocked_run import RunBlame, blame_for_run, remedies_for_run
 from ganger.why.next_runs.cron_jobs import is_being_deleted, judge_next_run
 from ganger.why.next_runs.resubmission import TestedRun, in_detail

@@ -5,13 +5,13 @@ from typing import NamedTuple
 
 from msgspec import structs
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.finding import Remedy
 from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_runs.past_jobs import CRON_JOB
 from ganger.why.next_runs.resubmission import TestedRun, in_detail, without_stuck_jobs
 from ganger.why.remedies.proving import RemedyResults, with_remedies

@@ -25,6 +25,7 @@ from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, 
 from ganger.interpreting.workloads.read_kinds.policies import SERVICE_ACCOUNT
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.report.rows import JobRow
+from ganger.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.why.blame.past_runs import (
     PastPods,
     facts_if_valid,
@@ -34,7 +35,6 @@ from ganger.why.blame.past_runs import (
     recent_events,
 )
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.worker.object_views import record_of
 
 KINDS_BY_NAMING_FIELD: Final = {

@@ -25,6 +25,7 @@ from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
 from ganger.report.job_index import JOB_CREATOR_KINDS
 from ganger.report.rows import JobRow
 from ganger.store.chain import StoredEvent
+from ganger.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.why.blame.series import series_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.next_runs.logged_runs import (
@@ -38,7 +39,6 @@ from ganger.why.next_runs.logged_runs import (
     position_before,
 )
 from ganger.why.next_runs.run_digests import digest_of_run
-from ganger.why.trial.repeated_runs import GROUP_KINDS, RunObject
 from ganger.worker.object_views import record_of
 
 CRON_JOB: Final = CronJobReader.declared

@@ -27,6 +27,15 @@ from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.trial.job_removal import gang_system_of, is_implied_by_pods
+from ganger.trial.repeated_runs import (
+    GROUP_KINDS,
+    RunObject,
+    create_job_again,
+    create_pods_again,
+    without_flavor_labels,
+)
+from ganger.trial.trial import Trial
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.blame.past_runs import facts_if_valid
 from ganger.why.case.case import Case
@@ -40,15 +49,6 @@ from ganger.why.outlook.prospect import (
     prospect_of,
     prospect_on,
 )
-from ganger.why.trial.job_removal import gang_system_of, is_implied_by_pods
-from ganger.why.trial.repeated_runs import (
-    GROUP_KINDS,
-    RunObject,
-    create_job_again,
-    create_pods_again,
-    without_flavor_labels,
-)
-from ganger.why.trial.trial import Trial
 
 _JOB_COUNT: Final = "count/jobs.batch"
 _STAGES_BEFORE_PODS: Final = (Stage.QUEUE, Stage.CREATION)

@@ -10,8 +10,8 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Manifest
+from ganger.trial.repeated_runs import RunObject
 from ganger.why.next_runs.logged_runs import KINDS_BY_NAMING_FIELD
-from ganger.why.trial.repeated_runs import RunObject
 
 _IGNORED_FIELDS: Final = frozenset(("image", "schedule", "templateName", "ganger.dev/run-seconds"))
 _FIELDS_WITH_LABELS: Final = ("labels", "annotations", "labelSelector")

@@ -1,10 +1,10 @@
 """Next steps for `Too many pods`: a node has as many Pods as its kubelet allows."""
 
+from ganger.counterfactuals.pod_limits import pod_limit_remedy
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.interpreting.findings.shortage import Horizon, NodeShortage
 from ganger.why.case.case import Case
 from ganger.why.checks.shortage.record import find_shortage
-from ganger.why.counterfactuals.pod_limits import pod_limit_remedy
 
 
 def advice_for_max_pods(case: Case, finding: Finding) -> list[Remedy]:

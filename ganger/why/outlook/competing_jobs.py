@@ -4,6 +4,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ganger.counterfactuals.rivals import single_pods_demand, waiting_rivals
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
@@ -18,7 +19,6 @@ from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.counterfactuals.rivals import single_pods_demand, waiting_rivals
 from ganger.why.outlook.later_copies import copy_after_running_jobs
 
 if TYPE_CHECKING:

@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache, lru_cache, partial
 from typing import Final
 
+from ganger.counterfactuals.protected_pods import is_system_pod
+from ganger.counterfactuals.trials import smallest_sufficient_number
 from ganger.domain.kube.phrase import MAX_SHOWN, Ref
 from ganger.domain.objects import Pod
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
@@ -21,8 +23,6 @@ from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.awaited.ending_jobs import needs_more_bound_pods, pod_will_end, running_job_of
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
 from ganger.why.checks.shortage.capacity import request_of
-from ganger.why.counterfactuals.protected_pods import is_system_pod
-from ganger.why.counterfactuals.trials import smallest_sufficient_number
 from ganger.why.outlook.later_copies import LaterCopy, jobs_selected_by_affinity
 from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left_for_job_alone, prospect_of
 

@@ -19,14 +19,14 @@ from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
 from ganger.interpreting.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
+from ganger.trial.job_removal import group_deleted_event, pod_deleted_event
+from ganger.trial.setbacks import is_termination_overdue
+from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end, running_job_of
 from ganger.why.checks.awaited.idle_holders import quota_holder_of
 from ganger.why.checks.awaited.stalled_jobs import own_groups_of, unfinished_workload
 from ganger.why.checks.started import enough_pods_are_bound, is_pod_running
-from ganger.why.trial.job_removal import group_deleted_event, pod_deleted_event
-from ganger.why.trial.setbacks import is_termination_overdue
-from ganger.why.trial.trial import Trial
 
 _SUCCEEDED: Final = Raw(b'{"phase":"Succeeded"}')
 

@@ -249,9 +249,9 @@ def _gang_exceeds_empty_nodes(case: Case) -> bool:
 
 def _has_no_placement(later: Case) -> bool:
     """Whether a failed attempt is a proof. The scheduler never moves a Pod, so it can miss a placement."""
+    from ganger.explaining.misfits.devices import are_devices_too_few
+    from ganger.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
     from ganger.why.case.planned_pods import plan_job_with_all_pods
-    from ganger.why.explaining.misfits.devices import are_devices_too_few
-    from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 
     plan = plan_job_with_all_pods(later)
     if plan.entity is None or plan.entity.gate is not None or len(plan.pods) == 1:

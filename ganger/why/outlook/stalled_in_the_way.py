@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec import structs
 
+from ganger.counterfactuals.trials import minimal_subset
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.why.case.case import Case
@@ -19,7 +20,6 @@ from ganger.why.checks.awaited.stalled_jobs import (
     job_exists,
 )
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.trials import minimal_subset
 from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left_for_job_alone, prospect_of
 
 _MAX_JOBS_DESCRIBED: Final = 2

@@ -4,14 +4,14 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.cordons import search_node_repairs, search_nodes_to_uncordon
+from ganger.counterfactuals.more_nodes import search_more_nodes
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.counterfactuals.search_context import combine_remedies
 from ganger.interpreting.findings.finding import Finding, Remedy, Stage
 from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.why.case.case import Case
 from ganger.why.case.edit_commands import kubectl_commands_for
-from ganger.why.counterfactuals.cordons import search_node_repairs, search_nodes_to_uncordon
-from ganger.why.counterfactuals.more_nodes import search_more_nodes
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.counterfactuals.search_context import combine_remedies
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import case_after_other_jobs, verify_remedy

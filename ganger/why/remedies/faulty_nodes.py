@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import by_count, first_few
+from ganger.explaining.bad_conditions import bad_conditions_by_node
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
-from ganger.why.explaining.bad_conditions import bad_conditions_by_node
 
 _REPAIRS: Final = (Fix.REPAIR_DEVICES, Fix.REPAIR_NODE, Fix.UNTAINT)
 

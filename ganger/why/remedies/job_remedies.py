@@ -11,6 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import may_have_other_victims
+from ganger.counterfactuals.search_context import combine_remedies
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
@@ -47,7 +48,6 @@ from ganger.why.case.job_edits import (
 )
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
-from ganger.why.counterfactuals.search_context import combine_remedies
 from ganger.why.remedies.owned_groups import origin_of_changed_group, remedy_at_origin
 
 

@@ -4,6 +4,11 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import Any, Final
 
+from ganger.counterfactuals.goal import start_goal_for
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.search_context import OtherJob, SearchContext
+from ganger.counterfactuals.trials import TrialResult
+from ganger.counterfactuals.would_help import Finder, HelpfulChanges, find_helpful_changes, waiting_entity
 from ganger.domain.errors import Refused
 from ganger.domain.events import PodAssumed, PodBound
 from ganger.domain.kube.gpu_names import count_gpu_devices
@@ -12,24 +17,19 @@ from ganger.domain.objects import Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.state import State
+from ganger.explaining.misfits.nearly_suitable import suitability_for_pod
 from ganger.interpreting.findings.edits import Edit
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
+from ganger.trial.setbacks import relies_on_node_recovery
+from ganger.trial.trial import Trial, budget_interrupts_cel
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, running_job_of
-from ganger.why.counterfactuals.goal import start_goal_for
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
-from ganger.why.counterfactuals.trials import TrialResult
-from ganger.why.counterfactuals.would_help import Finder, HelpfulChanges, find_helpful_changes, waiting_entity
-from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 from ganger.why.remedies.release_short_gangs import try_releasing_short_gangs
-from ganger.why.trial.setbacks import relies_on_node_recovery
-from ganger.why.trial.trial import Trial, budget_interrupts_cel
 from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
 
 _EDITS_FOR_ONE_TRY: Final = 100

@@ -6,19 +6,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Phrase
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.interpreting.findings.headline import main_detail_of
+from ganger.trial.setbacks import relies_on_node_recovery
+from ganger.trial.trial import budget_interrupts_cel
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.case.planned_pods import is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left, prospect_of
-from ganger.why.trial.setbacks import relies_on_node_recovery
-from ganger.why.trial.trial import budget_interrupts_cel
 
 _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
 

@@ -4,6 +4,10 @@ from collections.abc import Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.search_context import as_user_manifest
+from ganger.counterfactuals.shortfall import RoomShortfall
+from ganger.counterfactuals.trials import minimal_subset
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.phrase import Ref, join_first_few
@@ -11,13 +15,9 @@ from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.objects import Pod
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.search_context import as_user_manifest
-from ganger.why.counterfactuals.shortfall import RoomShortfall
-from ganger.why.counterfactuals.trials import minimal_subset
-from ganger.why.trial.trial import Trial
 
 _MOST_MOVED: Final = 2
 

@@ -11,11 +11,11 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.search_budget import BudgetExhausted
+from ganger.counterfactuals.search_context import combine_remedies
+from ganger.counterfactuals.trials import needed_parts, smallest_sufficient_number
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import BudgetExhausted
-from ganger.why.counterfactuals.search_context import combine_remedies
-from ganger.why.counterfactuals.trials import needed_parts, smallest_sufficient_number
 
 Verify: TypeAlias = Callable[[Remedy], Remedy]
 """Returns a remedy with the result of its test. Raises `BudgetExhausted`."""

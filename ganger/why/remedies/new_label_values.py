@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 
+from ganger.counterfactuals.search_context import combine_remedies, remedy_naming_pods
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.reported_labels import is_discovered, reports_fact
@@ -14,7 +15,6 @@ from ganger.interpreting.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods
-from ganger.why.counterfactuals.search_context import combine_remedies, remedy_naming_pods
 from ganger.why.remedies.job_remedies import to_job_remedy
 
 _NewValues = dict[tuple[str, str], str]

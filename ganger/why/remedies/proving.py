@@ -12,6 +12,8 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import find_unread_nodes
+from ganger.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.phrase import Phrase
@@ -28,8 +30,6 @@ from ganger.store.skipped_damage import dropped_at_damage
 from ganger.why.blame.search import blame_of
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.outlook.later_copies import users_of_nodes
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.remedies.faulty_nodes import with_repairs_first
@@ -310,9 +310,9 @@ class _RemedyTests:
         running jobs have ended. Only a preemption, and the topology level that starts it at once, depend on
         what runs now.
         """
-        from ganger.why.counterfactuals.higher_priority import search_higher_priority
-        from ganger.why.counterfactuals.wider_topology import search_wider_topology
-        from ganger.why.counterfactuals.would_help import HelpfulChanges
+        from ganger.counterfactuals.higher_priority import search_higher_priority
+        from ganger.counterfactuals.wider_topology import search_wider_topology
+        from ganger.counterfactuals.would_help import HelpfulChanges
         from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
         from ganger.why.remedies.job_search import JobSearch
         from ganger.why.remedies.moved_services import move_services_remedy
@@ -492,10 +492,10 @@ def _adapt_to_volcano_or_kai(case: Case, remedy: Remedy) -> Remedy | None:
         or unit.reported.gang_system is None
     ):
         return remedy
+    from ganger.counterfactuals.higher_priority import higher_priority_text_prefix
     from ganger.interpreting.quota.kai import exceeded_kai_limits, is_preemptible
     from ganger.interpreting.workloads.queues.kai import KAI_QUEUES
     from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
-    from ganger.why.counterfactuals.higher_priority import higher_priority_text_prefix
 
     reader = {each.system: each for each in (KAI_QUEUES, VOLCANO_QUEUES)}.get(
         unit.reported.gang_system.system

@@ -5,6 +5,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.goal import StartGoal, start_goal_for
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.would_help import waiting_entity
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.policy import GpuPolicy
@@ -12,12 +15,9 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
-from ganger.why.counterfactuals.goal import StartGoal, start_goal_for
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.would_help import waiting_entity
-from ganger.why.trial.trial import Trial
 
 _SUGGESTED_US: Final = 30 * 60 * SECOND
 

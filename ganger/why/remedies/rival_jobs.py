@@ -11,6 +11,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.rivals import (
+    Rivalry,
+    needs_only_resources,
+    single_pods_demand,
+    waiting_rivals,
+)
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count
@@ -27,16 +33,11 @@ from ganger.interpreting.findings.harm import harm_of
 from ganger.interpreting.findings.remedy_kinds import Fix, Harm
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.trial.admitted_gangs import resolve_pod_priority
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.submitted_job import case_once_submitted
-from ganger.why.counterfactuals.rivals import (
-    Rivalry,
-    needs_only_resources,
-    single_pods_demand,
-    waiting_rivals,
-)
 from ganger.why.outlook.competing_jobs import (
     CompetingJobs,
     competing_jobs_for,
@@ -45,7 +46,6 @@ from ganger.why.outlook.competing_jobs import (
     job_of_queried_object,
     scheduling_order_key,
 )
-from ganger.why.trial.admitted_gangs import resolve_pod_priority
 
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.protected_pods import ProtectedPods
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.edits import DeleteObject
@@ -13,13 +14,12 @@ from ganger.interpreting.findings.remedy_kinds import Fix
 from ganger.interpreting.workloads.jobs.job_view import root_group_of, view_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
+from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.checks.awaited.ending_jobs import running_job_of
 from ganger.why.checks.common.pod_faults import needed_pod_count
-from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.outlook.competing_jobs import job_of_queried_object
-from ganger.why.trial.setbacks import is_termination_overdue
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:

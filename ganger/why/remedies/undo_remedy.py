@@ -7,6 +7,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.cordons import uncordon_remedy
+from ganger.counterfactuals.node_labels import DESCRIBES_HARDWARE
+from ganger.counterfactuals.search_context import combine_remedies
 from ganger.domain.kube.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.kube.taints import (
     Taint,
@@ -53,9 +56,6 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.job_edits import follow_up_step_clause, has_owner
 from ganger.why.checks.awaited.ending_jobs import running_job_of
-from ganger.why.counterfactuals.cordons import uncordon_remedy
-from ganger.why.counterfactuals.node_labels import DESCRIBES_HARDWARE
-from ganger.why.counterfactuals.search_context import combine_remedies
 from ganger.why.remedies.new_label_values import is_new_fact, select_new_values_remedy
 
 _REPAIRS: Final = (Fix.REPAIR_DEVICES, Fix.REPAIR_NODE, Fix.UNCORDON, Fix.UNTAINT)

@@ -12,17 +12,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.deletions import search_jobs_to_wait_for
+from ganger.counterfactuals.fewest_items import fewest_subset
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.counterfactuals.trials import minimal_subset
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.quota_users import describe_wait, jobs_that_end_no_later, wait_for_jobs_remedy
-from ganger.why.counterfactuals.deletions import search_jobs_to_wait_for
-from ganger.why.counterfactuals.fewest_items import fewest_subset
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.counterfactuals.trials import minimal_subset
 from ganger.why.outlook.competing_jobs import job_of_queried_object
 from ganger.why.outlook.later_copies import (
     jobs_required_by_affinity,
@@ -33,7 +34,6 @@ from ganger.why.outlook.prospect import findings_left_for_job_alone
 from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy
-from ganger.why.trial.setbacks import is_termination_overdue
 
 _MOST_SETS_TESTED: Final = 8
 _OWN_PODS: Final = "wait until its own terminating Pods have ended"

@@ -5,13 +5,13 @@ from traceback import extract_tb
 from types import TracebackType
 from typing import Final, Self
 
+from ganger.counterfactuals import search_budget
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding
 from ganger.store.errors import DamagedEvent, StoreError
 from ganger.store.skipped_damage import note_skipped
-from ganger.why.counterfactuals import search_budget
 
 log = logging.getLogger("ganger.why")
 

@@ -20,6 +20,8 @@ from ganger.interpreting.workloads.creation.template_defaults import template_as
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.jobs.reader import is_active
+from ganger.trial.admitted_gangs import unplannable_group_reason
+from ganger.trial.dry_run_scheduler import SharedStateCopy
 from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case
@@ -32,8 +34,6 @@ from ganger.why.case.job_gpus import (
 )
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
-from ganger.why.trial.admitted_gangs import unplannable_group_reason
-from ganger.why.trial.dry_run_scheduler import SharedStateCopy
 from ganger.worker.cluster import Cluster
 
 

@@ -12,11 +12,11 @@ import time
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
+from ganger.trial.trial import budget_interrupts_cel
 from ganger.why.case.case import NO_JOB, Case
-from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.trial.trial import budget_interrupts_cel
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster import Cluster
 

@@ -11,8 +11,8 @@ from ganger.api.pages.links import Links
 from ganger.api.pages.node_map import map_template_values
 from ganger.api.pages.templating import render_template
 from ganger.domain.kube.times import SECOND
+from ganger.explaining.map_of_nodes import build_node_map
 from ganger.testing.manifests import configuration
-from ganger.why.explaining.map_of_nodes import build_node_map
 from support.objects.build import MemoryLog, group, node, pod
 from support.running.api_world import CORE, GROUPS, PODS, Api
 

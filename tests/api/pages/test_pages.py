@@ -17,6 +17,7 @@ from ganger.api import concurrency_limits
 from ganger.api.errors import TooManyRequests
 from ganger.api.pages.formatting import format_short_time, shorten_gpu_amounts, wrap_times_in_html
 from ganger.api.pages.routes import ROWS_PER_PAGE
+from ganger.counterfactuals import search_budget
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -27,7 +28,6 @@ from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.importing import import_log
 from ganger.testing.manifests import priority_class
-from ganger.why.counterfactuals import search_budget
 from ganger.why.remedies import job_search
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod

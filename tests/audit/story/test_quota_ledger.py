@@ -8,7 +8,6 @@ from typing import NamedTuple
 import pytest
 
 from ganger.audit.story.past_job import PastCases
-from ganger.audit.story.rivals import rivals_in_kueue
 from ganger.audit.story.story import build_story_page
 from ganger.cli.main import run
 from ganger.domain.kube.phrase import Audience, Ref
@@ -16,6 +15,7 @@ from ganger.history.excerpt import Excerpt
 from ganger.store.engine import open_store
 from ganger.testing.manifests import GPU
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.outlook.past_rivals import rivals_in_kueue
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import kind_named
 from ganger.store.engine import Store, open_store
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from support.objects.build import group, node, pod
 from support.running.live_cluster import Live

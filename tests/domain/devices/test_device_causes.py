@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from ganger.explaining.map_of_nodes import build_node_map
 from ganger.history.wait import current_wait_and_competitors
 from ganger.interpreting.describing.figures import Cause, CauseKind
 from ganger.testing.manifests import (
@@ -15,7 +16,6 @@ from ganger.testing.manifests import (
     priority_class,
     topology_constraint,
 )
-from ganger.why.explaining.map_of_nodes import build_node_map
 from support.objects.claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
 from support.objects.devices import COSTLY, DRIVER, allocated, claim, device, gpus, model_is, pool, request
 from support.objects.memory_clusters import MemoryCluster

@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -10,7 +11,6 @@ from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.interpreting.describing.next_try import _describe_why_ahead_in_queue
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.failing_cluster.jobs import Job
 from support.failing_cluster.kubelets import Fault

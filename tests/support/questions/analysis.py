@@ -1,4 +1,4 @@
-"""The first step of `why` alone, for tests of `ganger/why/explaining/`. The checks replace its words."""
+"""The first step of `why` alone, for tests of `ganger/explaining/`. The checks replace its words."""
 
 import pytest
 

@@ -8,6 +8,7 @@ from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.snapshots.codec import copy_state
@@ -15,7 +16,6 @@ from ganger.store.log import EventLog
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

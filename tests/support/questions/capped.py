@@ -24,12 +24,12 @@ from fastapi.testclient import TestClient
 from ganger.api.clusters import Clusters
 from ganger.cli.main import run
 from ganger.cli.source.backends import open_for_reading
+from ganger.counterfactuals import search_budget
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.workloads.jobs.job_view import JobView, view_of
 from ganger.questions import observing
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.testing.manifests import configuration
-from ganger.why.counterfactuals import search_budget
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 from support.commands.cli_world import MemoryCluster

@@ -2,13 +2,13 @@
 
 from functools import partial
 
+from ganger.counterfactuals.goal import start_goal_for
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.findings.finding import Remedy
+from ganger.trial.editing import apply_edit
+from ganger.trial.trial import MAX_TRIAL_US, Trial
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.remedies.job_search import other_job_of, search_changes_on
-from ganger.why.trial.editing import apply_edit
-from ganger.why.trial.trial import MAX_TRIAL_US, Trial
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

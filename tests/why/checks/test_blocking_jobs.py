@@ -4,10 +4,10 @@ import json
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.workloads.needed_kinds import listed_kind_name
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, pod
 from support.questions.asking import case_of, codes, named_case

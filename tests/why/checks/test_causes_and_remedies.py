@@ -7,13 +7,13 @@ from copy import deepcopy
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.readable_amounts import round_up_to_quota_unit
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.findings.finding import Effect, Finding, Stage
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_steps.adding import with_next_steps
 from ganger.why.question import why_job
 from ganger.why.remedies.proving import with_remedies

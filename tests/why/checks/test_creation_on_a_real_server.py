@@ -15,9 +15,9 @@ from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.interpreting.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.interpreting.workloads.validation.batch_rules import cron_time_zone_faults
 from ganger.interpreting.workloads.validation.manifest_faults import manifest_faults
+from ganger.trial.editing import read_only_kind_of_manifest
 from ganger.whatif.apply_manifests import validate_update
 from ganger.whatif.manifest_checks import validate_submitted_manifest
-from ganger.why.trial.editing import read_only_kind_of_manifest
 from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server

@@ -6,8 +6,8 @@ from copy import deepcopy
 import pytest
 from msgspec import Raw
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import PodUpdated
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.commands.cli_world import Ganger
 from support.objects import build, job_objects

@@ -2,10 +2,10 @@
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import POD
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from support.objects.devices import gpus, pool, resource
 from support.questions.asking import answer, codes

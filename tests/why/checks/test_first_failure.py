@@ -2,9 +2,9 @@
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.why.answer.headline import headline_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.job_objects import (
     NODE,

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.store.log import EventLog
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, batch_job, pod

@@ -7,12 +7,15 @@ from io import BytesIO
 import pytest
 
 from ganger.audit.story.story import build_story_page
+from ganger.counterfactuals.goal import StartGoal
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.explaining.map_of_nodes import build_node_map
 from ganger.exporting.redact import redact_log
 from ganger.history.excerpt import Excerpt
 from ganger.interpreting.describing.difference import diff_states
@@ -21,11 +24,8 @@ from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
 from ganger.testing.manifests import pod
-from ganger.why.counterfactuals.goal import StartGoal
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.map_of_nodes import build_node_map
+from ganger.trial.trial import Trial
 from ganger.why.question import why
-from ganger.why.trial.trial import Trial
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.gpu_cluster import GpuCluster, job, nodes

@@ -5,6 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Audience, Ref
@@ -12,14 +13,13 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
+from ganger.explaining.map_of_nodes import build_node_map
 from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.schedule.status_reporter import NewReservations
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
 from ganger.why.checks.runner import headline_text_for
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why, why_job
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.objects.services import observe, replica

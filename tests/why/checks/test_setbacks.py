@@ -4,6 +4,7 @@ import pytest
 
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import PreemptionPaused
 from ganger.domain.kube import messages
 from ganger.domain.kube.kinds import kind_named
@@ -11,11 +12,10 @@ from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.stored_manifests import TASK_MINIMUMS
+from ganger.explaining.map_of_nodes import build_node_map
 from ganger.interpreting.describing.setbacks import describe_rejection_or_pause
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, node, pod
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why, why_job
 from support.failing_cluster.kubelets import Fault
 from support.failing_cluster.objects import DAY, HOUR

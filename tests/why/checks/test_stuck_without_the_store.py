@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.times import SECOND
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, new_job, owned, pod
 from support.questions.asking import case_of, codes

@@ -8,6 +8,8 @@ import pytest
 
 from ganger.cli.main import run
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.search_context import as_user_manifest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
@@ -16,8 +18,6 @@ from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import configuration
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.why.question import findings_with_remedies, why, why_job
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock

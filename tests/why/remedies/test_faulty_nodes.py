@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Ref
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.build import composite, group, node, pod
 from support.objects.gpu_cluster import GpuCluster, job, nodes

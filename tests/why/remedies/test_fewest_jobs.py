@@ -6,8 +6,8 @@ from itertools import combinations
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from ganger.counterfactuals.fewest_items import fewest_subset
 from ganger.domain.kube.phrase import Ref
-from ganger.why.counterfactuals.fewest_items import fewest_subset
 from support.objects.build import GPU, group, node, pod
 from support.objects.small_jobs import running_job, waiting_job
 from support.questions.asking import answer

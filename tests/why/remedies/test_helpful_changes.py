@@ -7,6 +7,8 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.would_help import HelpfulChanges
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.state.snapshots.codec import copy_state
@@ -14,8 +16,6 @@ from ganger.history.times.moments import Moment
 from ganger.store.engine import Store, open_store
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.would_help import HelpfulChanges
 from ganger.why.help_cache import HelpCache, HelpQuestion, url_names_of_changes
 from ganger.why.question import findings_with_remedies
 from support.objects.build import Manifest, composite, group, node, pod

@@ -6,11 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.search_context import combine_remedies
+from ganger.counterfactuals.trials import needed_parts
 from ganger.interpreting.findings.edits import PutObject
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.search_context import combine_remedies
-from ganger.why.counterfactuals.trials import needed_parts
 from ganger.why.remedies.needless_parts import without_needless_parts
 from support.objects.job_objects import new_job
 from support.objects.trees_of_jobs import ROOT, child, node, root

@@ -3,12 +3,12 @@
 import pytest
 
 from ganger.cli.text.why import render_why
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.store.log import EventLog
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from support.real_cluster.cluster import gang_labels
 from support.running.binding_world import BindingWorld

@@ -4,22 +4,22 @@ import json
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.phrase import Audience
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject
 from ganger.interpreting.findings.finding import Effect, Finding, Loss, Remedy
 from ganger.interpreting.findings.harm import ranked_remedies
 from ganger.interpreting.findings.remedy_kinds import Fix, Harm, RemedyKind
+from ganger.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.planned_pods import _JobPlanner, plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.remedies.proving import with_remedies
 from ganger.why.remedies.side_effects import with_side_effects
-from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from support.questions.creating import case_of, job, spec_of, thing
 
 GPU = "nvidia.com/gpu"

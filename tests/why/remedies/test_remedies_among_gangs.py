@@ -6,16 +6,16 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
+from ganger.counterfactuals.cordons import remove_cordon
+from ganger.counterfactuals.deletions import search_job_deletions
+from ganger.counterfactuals.goal import start_goal_for
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.trials import minimal_subset, smallest_sufficient_number
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, PutObject
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from ganger.why.counterfactuals.cordons import remove_cordon
-from ganger.why.counterfactuals.deletions import search_job_deletions
-from ganger.why.counterfactuals.goal import start_goal_for
-from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.trials import minimal_subset, smallest_sufficient_number
-from ganger.why.trial.trial import Trial
+from ganger.trial.trial import Trial
 from support.objects.build import group, node, pod
 from support.questions.remedies import changes_on
 from support.running.binding_world import BindingWorld

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.phrase import Audience
 from ganger.store.engine import Store, open_store
 from ganger.testing.manifests import Manifest, group, node, pod
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, claim_refs
 from support.objects.devices import DRIVER, claim, device, gpus, model_is, pool, request, resource
 from support.objects.volumes import claim as volume_claim

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience
 from ganger.simulate.scenarios import Scenario, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import SCENARIOS

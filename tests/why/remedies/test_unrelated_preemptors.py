@@ -2,12 +2,12 @@
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import SchedulerConfigured
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
-from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.trial.trial import Trial
 from ganger.why.remedies.job_search import try_preempt_others
-from ganger.why.trial.trial import Trial
 from support.questions.remedies import changes_on
 from support.running.binding_world import BindingWorld
 from support.running.observed import added, observed

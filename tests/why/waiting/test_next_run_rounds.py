@@ -5,11 +5,11 @@ import sys
 
 import pytest
 
+from ganger.counterfactuals import search_budget
 from ganger.domain.interruption import check_for_interrupt
 from ganger.domain.state.state import State
 from ganger.store.errors import StoreUnavailable
 from ganger.testing.manifests import node, pod
-from ganger.why.counterfactuals import search_budget
 from ganger.why.next_runs import cron_jobs
 from ganger.why.waiting import next_run_rounds
 from ganger.why.waiting.next_run_rounds import NextRunRounds

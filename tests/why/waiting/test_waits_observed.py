@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.history.timeline import build_timeline
 from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.why.answer.explanation import Explanation
-from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
 from support.objects.build import group, node, pod
 from support.running.observed import Change, added, observed

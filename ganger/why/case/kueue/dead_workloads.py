@@ -22,6 +22,7 @@ from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.interpreting.workloads.read_scope import has_unreadable
 from ganger.interpreting.workloads.reporters.kubelet import container_reports
+from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import (
     LONGEST_REPLACEMENT_US,
@@ -30,7 +31,6 @@ from ganger.why.case.failed_pods import (
     has_pod_controller,
 )
 from ganger.why.case.kueue.stored import condition_of, group_of_workload, worker_cluster
-from ganger.why.trial.setbacks import is_termination_overdue
 
 _LONGEST_RELEASE_US: Final = 300 * SECOND
 """The time that Kueue gets to release the quota after an eviction. It is enough for a restart of Kueue."""

@@ -9,10 +9,10 @@ from ganger.interpreting.quota.answers import FitGrade, FlavorGrade
 from ganger.interpreting.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
 from ganger.interpreting.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 
 
 def flavors_by_pod_set(queued: QueuedWorkload) -> dict[str, list[str]]:

@@ -5,14 +5,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.fewest_items import fewest_subset
+from ganger.counterfactuals.trials import minimal_subset
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
-from ganger.why.counterfactuals.fewest_items import fewest_subset
-from ganger.why.counterfactuals.trials import minimal_subset
 
 MAX_EXAMINED_JOBS: Final = 100
 _MOST_SETS_COUNTED: Final = 256

@@ -12,6 +12,7 @@ from ganger.interpreting.findings.commands import kubectl, kubectl_on_object, ku
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
 from ganger.interpreting.workloads.jobs.reader import JobPart
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import cron_runs_or_error, is_cron_job
 from ganger.why.checks.check import Check
@@ -29,7 +30,6 @@ from ganger.why.checks.common.program_logs import (
     component_for_stage,
     heed_message_or_read_log,
 )
-from ganger.why.trial.setbacks import is_termination_overdue
 
 if TYPE_CHECKING:
     from ganger.why.case.cron_schedules import CronRuns

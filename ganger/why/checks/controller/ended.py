@@ -27,6 +27,7 @@ from ganger.interpreting.workloads.jobs.reader import JobFacts, JobPart
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
 from ganger.interpreting.workloads.reporters import kubelet
 from ganger.interpreting.workloads.stops.pod_names import PodNames
+from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.first_failure import (
@@ -41,7 +42,6 @@ from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job
 from ganger.why.checks.common.node_health import stuck_pod_remedies
 from ganger.why.checks.common.stop_cures import cure_for
 from ganger.why.checks.controller.volcano_policies import with_volcano_policy
-from ganger.why.trial.setbacks import is_termination_overdue
 
 _IGNORE_DISRUPTIONS: Final = (
     "restartPolicy: Never and podFailurePolicy: "

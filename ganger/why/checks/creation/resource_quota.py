@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.trials import minimal_subset
 from ganger.domain.kube.phrase import Ref, join_first_few, join_phrases
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
@@ -47,7 +48,6 @@ from ganger.why.checks.creation.template_check import (
     pods_to_create,
     resubmit_remedy,
 )
-from ganger.why.counterfactuals.trials import minimal_subset
 
 _OBJECT_COUNT_PREFIXES: Final = ("count/", "services", "secrets", "configmaps")
 

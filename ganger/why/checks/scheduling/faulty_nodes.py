@@ -23,6 +23,7 @@ from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Refusal, Remedy
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check
@@ -36,7 +37,6 @@ from ganger.why.checks.scheduling.reserved_for_others import (
     nodes_avoided_by_job,
 )
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
-from ganger.why.trial.trial import Trial
 
 _REFUSES: Final = "scheduling.nodeRefuses"
 _MAX_NODES_DESCRIBED: Final = 2

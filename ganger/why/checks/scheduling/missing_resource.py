@@ -149,7 +149,7 @@ class MissingResourceCheck(Check):
     def _unhealthy_devices_fault(
         self, resource: str, lost: Mapping[str, int], capacity: int, to_repair: Sequence[str]
     ) -> _ResourceFault:
-        from ganger.why.counterfactuals.cordons import repair_devices_remedy
+        from ganger.counterfactuals.cordons import repair_devices_remedy
 
         remedy = repair_devices_remedy(to_repair)
         number = sum(lost.values())

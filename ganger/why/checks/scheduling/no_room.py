@@ -138,7 +138,7 @@ def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
     """
     if unit.is_scheduled_by_ganger or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
         return
-    from ganger.why.trial.volcano_kai_rules import NO_SHARED_GPU
+    from ganger.trial.volcano_kai_rules import NO_SHARED_GPU
 
     if NO_SHARED_GPU in opinion.rule:
         yield Remedy(

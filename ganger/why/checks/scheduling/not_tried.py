@@ -11,6 +11,8 @@ from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.queue.queue import OWN_PLUGIN, Lane
+from ganger.explaining.analysis import RootCause
+from ganger.explaining.misfits.devices import missing_claim_obstacles
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall, describe_next_attempt
 from ganger.interpreting.findings.codes import Code
@@ -32,8 +34,6 @@ from ganger.why.checks.scheduling.unplaced_pods import (
     create_missing_objects_remedies,
     pods_summary_phrase,
 )
-from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.misfits.devices import missing_claim_obstacles
 
 _MAX_ORPHANS: Final = 3
 _PARENT_FIELD: Final = "parentCompositePodGroupName"

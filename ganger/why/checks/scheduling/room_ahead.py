@@ -14,21 +14,21 @@ from ganger.advising.not_judged import (
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import POD_GROUP
+from ganger.explaining.analysis import Analysis
+from ganger.explaining.explain import explain
 from ganger.interpreting.describing.figures import FITS_NOW, CauseKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Effect, Finding, Refusal, Stage
 from ganger.interpreting.findings.shortage import NodeShortage
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
+from ganger.trial.dry_run_scheduler import DryRunDecision
 from ganger.why.case.case import Case
 from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.scheduling.unplaced_pods import with_cause_of_refusal
-from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.explain import explain
-from ganger.why.trial.dry_run_scheduler import DryRunDecision
 
 if TYPE_CHECKING:
     from ganger.why.case.planned_pods import PlannedJob

@@ -16,13 +16,13 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Refusal
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
+from ganger.trial.setbacks import is_declared_stuck, is_termination_overdue
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import LONGEST_REPLACEMENT_US
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.node_health import describe_stuck_pods, stuck_pod_remedies
 from ganger.why.checks.common.pod_faults import needed_pod_count, unbound_pods
 from ganger.why.checks.scheduling.reserved_for_others import nodes_avoided_by_job
-from ganger.why.trial.setbacks import is_declared_stuck, is_termination_overdue
 
 _NODE_CAUSES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY)
 _TOLERATE_UNREACHABLE: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")

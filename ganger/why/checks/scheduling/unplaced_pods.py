@@ -9,6 +9,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.explaining.analysis import Analysis, RootCause
 from ganger.interpreting.describing.figures import CauseKind, VerdictKind
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.edits import Edit, RecreateObjects, Rewrite
@@ -20,7 +21,6 @@ from ganger.interpreting.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.shortage.record import find_shortage
-from ganger.why.explaining.analysis import Analysis, RootCause
 
 _COUNTED_CAUSES: Final = frozenset(
     (

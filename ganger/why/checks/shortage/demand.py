@@ -16,6 +16,7 @@ from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.state import State
+from ganger.explaining.misfits.volumes import counted_shape_of
 from ganger.interpreting.findings.shortage import Choice, GangPart
 from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements
 from ganger.interpreting.workloads.jobs.job_view import JobView
@@ -23,7 +24,6 @@ from ganger.interpreting.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import subgroup_name
 from ganger.why.checks.shortage.unlisted import with_unlisted_requests
-from ganger.why.explaining.misfits.volumes import counted_shape_of
 
 _MAX_CHOICES: Final = 64
 """A tree with more ways to start gets no arithmetic."""

@@ -32,9 +32,9 @@ from ganger.domain.objects import Pod
 from ganger.domain.state.claims.gpu_claims import gpu_device_classes
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
+from ganger.explaining.misfits.missing_drivers import nodes_without_driver
 from ganger.interpreting.findings.shortage import NodesWithTrait
 from ganger.interpreting.findings.shortage_resources import device_resource
-from ganger.why.explaining.misfits.missing_drivers import nodes_without_driver
 
 
 class DeviceSupply:

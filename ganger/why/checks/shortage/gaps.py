@@ -15,11 +15,11 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.nodes.node_columns import NO_DOMAIN, Mask, Rows
+from ganger.explaining.topology_domains import domain_noun
 from ganger.interpreting.findings.shortage import GangPart, Horizon, Replicas, Topology
 from ganger.why.checks.shortage.capacity import NodeCapacity
 from ganger.why.checks.shortage.demand import GroupDemand
 from ganger.why.checks.shortage.needs import GroupNeeds, Need
-from ganger.why.explaining.topology_domains import domain_noun
 
 
 class Gap(NamedTuple):

@@ -14,6 +14,7 @@ from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, blocking_preemptors
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.state import State
+from ganger.explaining.misfits.volumes import describe_place_of_disks
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
@@ -28,7 +29,6 @@ from ganger.why.checks.shortage.gaps import Gap, GapFinder
 from ganger.why.checks.shortage.holders import Occupants, find_holders, with_quota_holders_sorted
 from ganger.why.checks.shortage.rows import RowMaker
 from ganger.why.checks.shortage.unlisted import Supply, UnlistedResources, unlisted_supplies
-from ganger.why.explaining.misfits.volumes import describe_place_of_disks
 
 _MAX_ROWS: Final = 3
 

@@ -4,14 +4,14 @@ from itertools import product
 
 from msgspec.structs import replace
 
+from ganger.counterfactuals.cordons import is_tolerated_after_repair, repair_and_uncordon_remedy
 from ganger.domain.kube.phrase import Phrase
+from ganger.explaining.bad_conditions import bad_conditions_by_node
+from ganger.explaining.misfits.closed_nodes import describe_closed_nodes, domains_needing_closed_nodes
 from ganger.interpreting.findings.finding import Remedy
 from ganger.interpreting.quota.objects import KueuePodSet
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.counterfactuals.cordons import is_tolerated_after_repair, repair_and_uncordon_remedy
-from ganger.why.explaining.bad_conditions import bad_conditions_by_node
-from ganger.why.explaining.misfits.closed_nodes import describe_closed_nodes, domains_needing_closed_nodes
 
 
 def closed_node_clauses_and_remedy(

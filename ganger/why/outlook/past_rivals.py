@@ -1,0 +1,288 @@
+"""Follows a wait to its end: which jobs had the room, and which came later and got it first.
+
+The room is the scarcest resource on the nodes that the job could use, or else the quota of its cohort.
+"""
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from ganger.domain import events as ev
+from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.kube.ages import format_two_units
+from ganger.domain.kube.gpu_names import is_gpu
+from ganger.domain.kube.phrase import Phrase, Ref, RefList
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import count_noun
+from ganger.domain.reducer import fold
+from ganger.domain.state.state import State
+from ganger.history.arrivals import LaterArrivals
+from ganger.interpreting.describing.contention import Contention, find_contested_resource
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
+from ganger.interpreting.workloads.jobs.owners import owning_job_of
+from ganger.interpreting.workloads.lives.follower import PodFollower
+from ganger.interpreting.workloads.lives.pod_life import PodLife
+from ganger.trial.dry_run_scheduler import queue_entity_of
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission
+from ganger.why.outlook.competing_jobs import scarcest_resource
+from ganger.worker.cluster import Cluster
+
+MAX_FOLLOWED_EVENTS: Final = 200_000
+"""Events that are read for one wait, the newest ones."""
+
+_MAX_OWNERS: Final = 5_000
+"""Gangs and single Pods of one wait whose owners are looked up."""
+
+
+class Release(NamedTuple):
+    """An event by which another job freed capacity on a node or in a flavor, and so may have ended a wait."""
+
+    position: int
+    at: int
+    job: str
+    place: str
+    amount: int
+
+
+@dataclass
+class _CapacityUse:
+    """A period in which another job's Pod or Workload used capacity on a node or in a flavor.
+
+    `is_later` means that it overtook the waiting job: it got the capacity during the wait. `uid`
+    distinguishes gangs or single Pods of the same name, and `manifest` is the position of the Pod's manifest.
+    """
+
+    job: str
+    place: str
+    amount: int
+    since: int
+    is_later: bool
+    uid: str = ""
+    manifest: int = 0
+    end: tuple[int, int] | None = None
+    """A position and its time."""
+
+
+@dataclass
+class Rivals:
+    """The other jobs that used the capacity for which a job waited.
+
+    `lengths` has the microseconds of use per job, and `usage` the sum of each amount of `resource` times its
+    microseconds. `nodes` are those that the job could use. `is_cut_off` means that there may be more jobs.
+    """
+
+    lengths: dict[str, int] = field(default_factory=dict)
+    usage: dict[str, int] = field(default_factory=dict)
+    resource: str = ""
+    overtakers: dict[tuple[str, str], None] = field(default_factory=dict)
+    releases: list[Release] = field(default_factory=list)
+    nodes: frozenset[str] = frozenset()
+    is_cut_off: bool = False
+
+    def blockers_and_overtakers(self) -> tuple[list[str], list[str]]:
+        """Return the jobs that were only in the way, the longest first, and the overtakers."""
+        later = dict.fromkeys(job for job, _ in self.overtakers)
+        return [each for each in self._jobs_longest_first() if each not in later], list(later)
+
+    def merge(self, other: "Rivals") -> None:
+        for job, length in other.lengths.items():
+            self.lengths[job] = self.lengths.get(job, 0) + length
+            self.usage[job] = self.usage.get(job, 0) + other.usage[job]
+        self.resource = self.resource or other.resource
+        self.overtakers |= other.overtakers
+        self.releases += other.releases
+        self.nodes |= other.nodes
+        self.is_cut_off |= other.is_cut_off
+
+    def exclude_from_overtakers(self, preemptors: Container[str]) -> None:
+        """Drop the `preemptors`. A single Pod preempts by priority, so one that overtook is a namesake."""
+        for job, uid in list(self.overtakers):
+            is_single_pod = bool(uid) and job.startswith("Pod/")
+            if job in preemptors and not is_single_pod:
+                del self.overtakers[job, uid]
+
+    def summary_clauses(self) -> Iterator[Phrase]:
+        """Yield how many later jobs started first, and which job used the resources longest, by GPU-hours."""
+        at_least = "at least " if self.is_cut_off else ""
+        if self.overtakers:
+            yield (f"{at_least}{count_noun(len(self.overtakers), 'later job')} started first",)
+        for job in self._jobs_longest_first()[:1]:
+            if self.lengths[job] >= SECOND:
+                longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
+                hours = self.usage[job] // (3600 * SECOND) if is_gpu(self.resource) else 0
+                used = f"{format_two_units(self.lengths[job])}{f', {hours:,} GPU-hours' if hours > 1 else ''}"
+                yield Ref.parse(job), f" used the needed resources{longest} ({at_least}{used})"
+
+    def clauses_naming_jobs(self) -> Iterator[Phrase]:
+        for words, jobs in zip(
+            ("in its way: ", "overtaken by "), self.blockers_and_overtakers(), strict=True
+        ):
+            if jobs:
+                yield words, "at least " if self.is_cut_off else "", RefList.of(*jobs)
+
+    def _jobs_longest_first(self) -> list[str]:
+        return sorted(self.lengths, key=lambda job: (-self.usage[job], -self.lengths[job], job))
+
+
+def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
+    """Return the other jobs that used the nodes a job waited for. This advances the State of `case`.
+
+    `since` is a time, and `until` a log position with its time.
+    """
+    state, cluster = case.state, case.cluster
+    first = _contended_resource_and_nodes(case)
+    if first is None:
+        return Rivals()
+    users = _NodeUsers(state, first, since)
+    own_manifest = next(state.pending_pods_of(state.queue.entities[first.entity])).manifest
+    for stored in cluster.log.read(state.position, until[0]):
+        event = EVENT_READER.decode_event(stored.type, stored.line)
+        fold(state, (event,))
+        users.follow(event)
+    entity = state.queue.entities.get(first.entity)
+    last = None if entity is None else find_contested_resource(state, entity, also_if_untried=True)
+    nodes = first.nodes | (last or first).nodes
+    uses = [each for each in users.uses if each.place in nodes and each.job != first.entity]
+    own_job = owning_job_of(cluster.manifest_at(own_manifest)["metadata"])
+    later = LaterArrivals(cluster, state, first.since, own_job)
+    others, is_cut_off = _uses_by_owner(cluster, uses, users.manifests, own_job, later)
+    rivals = _rivals_from_uses(others, until[1], first.resource)
+    rivals.releases = _releases_in(others)
+    rivals.nodes = nodes
+    rivals.is_cut_off = is_cut_off
+    return rivals
+
+
+class _NodeUsers:
+    """Collects the uses of a contested resource from the time `since` on, while the caller folds `state`.
+
+    A Pod's life says when it had room, and the State what it requests. `manifests` has a position by job.
+    """
+
+    def __init__(self, state: State, contention: Contention, since: int) -> None:
+        self.uses: list[_CapacityUse] = []
+        self.manifests: dict[str, int] = {}
+        self._state = state
+        self._contention = contention
+        self._since = since
+        self._open_uses: dict[str, _CapacityUse] = {}
+        self._follower = PodFollower(state.observed)
+        for pod in state.pods.values():
+            if not pod.terminal and pod.spec.shape.requested(contention.resource):
+                life = self._follower.add_stored_pod(pod, state.at)
+                if life.has_room:
+                    self._begin_use(life, is_new=False)
+
+    def follow(self, event: ev.Event) -> None:
+        """Follow an event that the State already has."""
+        life = self._follower.apply(event)
+        if life is None:
+            return
+        is_open = life.uid in self._open_uses
+        if life.has_room and not is_open:
+            self._begin_use(life, is_new=True)
+        elif is_open and not life.has_room:
+            self._open_uses.pop(life.uid).end = event.position, life.left or event.at
+        if life.left is not None:
+            self._follower.forget(life)
+
+    def _begin_use(self, life: PodLife, *, is_new: bool) -> None:
+        state = self._state
+        pod = state.pods[life.key]
+        amount = pod.spec.shape.requested(self._contention.resource)
+        if not amount:
+            return
+        job = pod.subject if pod.group is None else state.entity_name(pod)
+        since = max(life.assigned or 0, self._since) if is_new else self._since
+        is_later = is_new and self._contention.is_overtaken_by(pod.created_us, pod.spec.priority)
+        uid = ((pod.group and state.group_of(job)) or pod).uid
+        use = self._open_uses[life.uid] = _CapacityUse(
+            job, life.node, amount, since, is_later, uid, pod.manifest
+        )
+        self.uses.append(use)
+        self.manifests.setdefault(job, pod.manifest)
+
+
+def _uses_by_owner(
+    cluster: Cluster,
+    uses: list[_CapacityUse],
+    manifests: dict[str, int],
+    own: str | None,
+    later: LaterArrivals,
+) -> tuple[list[_CapacityUse], bool]:
+    """Return other jobs' capacity uses, attributed to their owners, and whether the list was truncated."""
+    every = list(dict.fromkeys(each.job for each in uses))
+    jobs = every[:_MAX_OWNERS]
+    found = cluster.manifests_at({manifests[job] for job in jobs})
+    owners = {job: owning_job_of(found[manifests[job]]["metadata"]) for job in jobs}
+    others = {
+        job for job, owner in owners.items() if owner is None or not (owner == own or is_daemon_set(owner))
+    }
+    has_arrived_later: dict[tuple[str, str], bool] = {}
+    named = []
+    for use in (each for each in uses if each.job in others):
+        owner, gang = owners[use.job], (use.job, use.uid)
+        if use.is_later and gang not in has_arrived_later:
+            has_arrived_later[gang] = later.includes(use.job, owner, use.manifest)
+        judged = replace(use, is_later=use.is_later and has_arrived_later[gang])
+        named.append(judged if owner is None else replace(judged, job=owner, uid=""))
+    return named, jobs != every
+
+
+def _contended_resource_and_nodes(case: Case) -> Contention | None:
+    entity = None if case.record is None else queue_entity_of(case.state, case.record)
+    return None if entity is None else find_contested_resource(case.state, entity)
+
+
+def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
+    """Return the jobs that used the cohort's quota during a wait. Only same-queue jobs overtake."""
+    if (queued := queued_workload(case)) is None:
+        return Rivals()
+    resource = scarcest_resource(queued) or ""
+    ledger = QuotaLedger(queued, resource)
+    ledger.read_state()
+    ledger.read_log(case.state.position, until[0])
+    uses = [_as_capacity_use(each, since) for each in ledger.uses]
+    rivals = _rivals_from_uses(uses, until[1], resource)
+    rivals.overtakers = {(each.job, ""): None for each in uses if each.is_later}
+    flavors = flavors_at_admission(queued, until[0])
+    rivals.releases = _releases_in(each for each in uses if not flavors or each.place in flavors)
+    return rivals
+
+
+def _as_capacity_use(use: QuotaUse, since: int) -> _CapacityUse:
+    """Return the part of `use` after the time `since`. An earlier row of the story has what came before."""
+    end = None if use.end is None else (use.end.position, use.end.at)
+    if use.begin is None:
+        return _CapacityUse(use.job, use.flavor, use.amount, since, is_later=False, end=end)
+    return _CapacityUse(use.job, use.flavor, use.amount, use.begin.at, use.has_overtaken, end=end)
+
+
+def _releases_in(uses: Iterable[_CapacityUse]) -> list[Release]:
+    return [Release(*each.end, each.job, each.place, each.amount) for each in uses if each.end]
+
+
+def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, resource: str) -> Rivals:
+    """Sum capacity uses into Rivals. A use that has not ended counts until `end`."""
+    by_job: dict[str, list[_CapacityUse]] = {}
+    for each in uses:
+        by_job.setdefault(each.job, []).append(each)
+    rivals = Rivals(resource=resource)
+    for job, job_uses in by_job.items():
+        rivals.lengths[job] = _covered_duration(job_uses, end)
+        rivals.usage[job] = sum(each.amount * _covered_duration([each], end) for each in job_uses)
+        earlier = {each.uid for each in job_uses if not each.is_later}
+        rivals.overtakers |= {(job, each.uid): None for each in job_uses if each.uid not in earlier}
+    return rivals
+
+
+def _covered_duration(uses: Sequence[_CapacityUse], end: int) -> int:
+    """Return the total length of the periods of use, counting overlaps once."""
+    length = reached = 0
+    for each in sorted(uses, key=lambda use: use.since):
+        until = end if each.end is None else each.end[1]
+        length += max(until - max(each.since, reached), 0)
+        reached = max(reached, until)
+    return length
