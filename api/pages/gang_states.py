@@ -11,7 +11,7 @@ from ganger.explaining.question import Question, count_ended_pods_by_group, grou
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
-from ganger.why.case.kueue.stored import condition_of, has_finished, worker_cluster, workload_of_group
+from ganger.why.doors.pages import condition_of, has_finished, worker_cluster, workload_of_group
 
 
 class GangState(enum.StrEnum):

@@ -15,7 +15,7 @@ from ganger.history.group_origins import GroupOrigins
 from ganger.interpreting.describing.figures import LogMoment, ObjectRef
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import plan_job_with_all_pods
+from ganger.why.doors.pages import plan_job_with_all_pods
 from ganger.worker.cluster import Cluster
 
 FEW_NODES: Final = 16

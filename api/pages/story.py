@@ -10,7 +10,7 @@ from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt, ExcerptBound
-from ganger.why.outlook.past_rivals import Rivals
+from ganger.why.doors.audit import Rivals
 from ganger.worker.cluster import Cluster
 
 ITEMS_PER_PAGE: Final = 100

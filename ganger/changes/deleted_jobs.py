@@ -22,9 +22,7 @@ from ganger.interpreting.describing.operations import grouped, is_namespace_dele
 from ganger.interpreting.findings.changes import Action, Change, Operation
 from ganger.report.rows import JobRow
 from ganger.why.case.case import NO_JOB, Case
-from ganger.why.checks.common.job_parts import metadata_of
-from ganger.why.next_runs.logged_runs import is_deletion
-from ganger.why.next_runs.past_jobs import is_under_way
+from ganger.why.doors.changes import is_deletion, is_marked_for_deletion, is_under_way
 
 _LONGEST_DELAY_US: Final = 60 * SECOND
 """If the log gets a mark later than this, it may also have missed the end of a job before the mark."""
@@ -89,14 +87,9 @@ def _unfinished_runs(case: Case, runs: Sequence[JobRow], search: HarmSearch) -> 
     unfinished = []
     for row in runs:
         with search.examining(row.ref):
-            if is_under_way(case, row) and not _is_marked_for_deletion(case, row):
+            if is_under_way(case, row) and not is_marked_for_deletion(case, row):
                 unfinished.append(row)
     return unfinished
-
-
-def _is_marked_for_deletion(case: Case, row: JobRow) -> bool:
-    parts = case.for_other_job(row.ref).job.parts
-    return bool(parts) and "deletionTimestamp" in metadata_of(parts[0])
 
 
 def _first_deletion(case: Case, runs: Sequence[JobRow], until: int) -> Event | None:

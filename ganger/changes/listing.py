@@ -40,8 +40,8 @@ from ganger.store.skipped_damage import (
 )
 from ganger.why.answer.shown_changes import render_changes, render_operation
 from ganger.why.answer.shown_remedies import render_remedies
-from ganger.why.blame.operations import operations_since
 from ganger.why.case.case import Case
+from ganger.why.doors.changes import operations_since
 from ganger.why.next_runs.listing import NextRuns, blocked_cron_runs, blocked_next_runs
 from ganger.worker.cluster import Cluster
 

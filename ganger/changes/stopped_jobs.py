@@ -27,9 +27,8 @@ from ganger.interpreting.findings.stops import (
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_service
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.report.rows import JobRow
-from ganger.why.blame.preemption import blame_for_preemption, repeat_preemption
-from ganger.why.blame.stopping_changes import explains_stop, names_no_reason
 from ganger.why.case.case import Case
+from ganger.why.doors.changes import blame_for_preemption, explains_stop, names_no_reason, repeat_preemption
 
 _LONGEST_MOVE_US: Final = 300 * SECOND
 _PROMPT_DRAIN_US: Final = 60 * SECOND

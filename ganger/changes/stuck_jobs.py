@@ -6,7 +6,6 @@ these moments where they can, since each needs a copy.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from functools import cached_property, partial
 from itertools import pairwise
 from typing import Final, NamedTuple, TypeVar
@@ -32,15 +31,18 @@ from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.answer.concluding import shown_findings_and_prospect
-from ganger.why.blame.refusers import refusers_of
-from ganger.why.blame.search import CUT_SHORT, blame_of
-from ganger.why.blame.untested import unrecorded_kinds
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
-from ganger.why.case.equal_jobs import representative_case
-from ganger.why.case.kueue.retries import case_at_next_try, deactivation_time, was_rejected_by_check
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
-from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
+from ganger.why.doors.changes import (
+    CUT_SHORT,
+    blame_once_for_equal_jobs,
+    case_at_next_try,
+    deactivation_time,
+    refusers_of,
+    unrecorded_kinds,
+    was_rejected_by_check,
+)
 from ganger.why.question import job_conclusions
 from ganger.why.waiting.many_jobs import ManyJobs, is_counted_by_its_jobs
 from ganger.worker.object_views import record_of
@@ -315,7 +317,7 @@ def _blame(stuck: _Examined, harm: JobHarm, search: HarmSearch) -> _Blamed | Non
     """Search the changes that stop a job; return None if that search was cut short."""
     verdict, case, findings = stuck
     assert verdict.cause is not None
-    blame = _blame_once_for_equal_jobs(case, search) if verdict.needs_repair else Blame()
+    blame = blame_once_for_equal_jobs(case, search.new_budget) if verdict.needs_repair else Blame()
     if CUT_SHORT in blame.limits:
         search.note_doubts(verdict.job, [CUT_SHORT])
         return None
@@ -347,21 +349,6 @@ def _only_went_with_its_nodes(case: Case) -> bool:
 def first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
     """Return the first remedy that `why` gives for a job."""
     return next(iter(job_conclusions(Case(end.cluster, end.state, end.now, job), budget).remedies), None)
-
-
-def _blame_once_for_equal_jobs(case: Case, search: HarmSearch) -> Blame:
-    """Equal jobs share a blame of the cluster's changes. Each has its own last run to differ from."""
-
-    def search_blame(listed: Case) -> Blame:
-        alone = replace(listed, shared=None)
-        findings = with_stalled_jobs_in_the_way(alone, findings_of(alone))
-        return blame_of(alone, findings, search.new_budget())
-
-    shared = representative_case(case).cached(search_blame, blame_of)
-    is_of_cluster = not any(change.ref.namespace for change in (*shared.changes, *shared.contributors))
-    if shared.is_tested and shared.changes and is_of_cluster:
-        return shared
-    return case.cached(search_blame, blame_of)
 
 
 def _waits_of(row: JobRow, first: int, last: int) -> Iterator[tuple[int, int]]:

@@ -12,10 +12,8 @@ from ganger.changes.victims import HarmSearch, Victim
 from ganger.counterfactuals.search_budget import BudgetExhausted
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.headline import main_detail_of
-from ganger.why.blame.jobs_ahead import Place, place_among_equals
-from ganger.why.blame.search import CUT_SHORT
-from ganger.why.blame.waiting_job import blame_for_wait
 from ganger.why.case.case import Case
+from ganger.why.doors.changes import CUT_SHORT, Place, blame_for_wait, place_among_equals
 
 
 def delayed_jobs(

@@ -33,12 +33,10 @@ from ganger.interpreting.describing.queue_listing import (
     shown_lane_of,
 )
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.finding import Stage
-from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.trial.admitted_gangs import planned_size_and_priority
 from ganger.why.case.case import Case
-from ganger.why.checks.registry import checks_of
+from ganger.why.doors.queue import first_finding_of_queue, read_kueue_snapshot
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster import Cluster
 
@@ -102,9 +100,8 @@ def with_jobs_and_order_of_kueue(
     """Name the job of each Workload, and number the gated ones in the order of their ClusterQueue."""
     from ganger.interpreting.quota import order
     from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
-    from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
-    queues = KueueSnapshot(Case(cluster, state, now, Ref("", "", "")))
+    queues = read_kueue_snapshot(Case(cluster, state, now, Ref("", "", "")))
     objects, lines = queues.objects, dict[str, list[tuple[object, QueuedEntity]]]()
     workloads = {
         group.subject: each for key, each in objects.workloads.items() if (group := queues.group_of(key))
@@ -182,9 +179,8 @@ def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
 
     If ganger knows no remedy, the queue's own message is used, since it is more informative.
     """
-    checks = (each for each in checks_of(Stage.QUEUE) if each.applies(case))
     with CheckGuard(case.ref) as guard:
-        first = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)
+        first = first_finding_of_queue(case)
     if guard.failure:
         return f"when {gang.system.lets_go}: {Audience().render(guard.failure.summary)}"
     why = gang.said.message

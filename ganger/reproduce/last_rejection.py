@@ -11,8 +11,8 @@ from ganger.history.times.moments import Moment, resolve_moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
-from ganger.reproduce.answers import Answer, answer_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.comparing.same_answer import Answer, answer_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 

@@ -18,10 +18,11 @@ from ganger.domain.state.state import State
 from ganger.exporting.redact import STREAM, CannotRedact, build_redactor
 from ganger.interpreting.observing.read_redactor import ReadRedactor
 from ganger.interpreting.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
-from ganger.reproduce.answers import answer_of_dump, culprits_of, open_dump
+from ganger.reproduce.answers import answer_of_dump, open_dump
 from ganger.reproduce.objects import dump_of
 from ganger.reproduce.reproduce import answer_to_reproduce, require_answer
 from ganger.why.case.case import Case
+from ganger.why.comparing.same_answer import culprits_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 

@@ -23,12 +23,13 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
-from ganger.reproduce.answers import Answer, answer_of, answer_of_dump, culprits_of
+from ganger.reproduce.answers import answer_of_dump
 from ganger.reproduce.belonging import Belonging
 from ganger.reproduce.fields import FieldPath, optional_fields, without_fields
 from ganger.reproduce.objects import dump_of
 from ganger.reproduce.rerun import Rerun, completed_for_admission, rerun
 from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.comparing.same_answer import Answer, answer_of, culprits_of
 from ganger.why.question import resolve_kind_in_log
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of

@@ -1,13 +1,14 @@
 """Applies a PodGroup of Volcano, KAI or scheduler-plugins to a fork, and says what was not checked."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from ganger.domain.events.envelope import USER
-from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.state.state import State
+from ganger.interpreting.admission.admit import UNKNOWN_FIELD
 from ganger.interpreting.workloads.gang_systems.kueue import Kueue
 from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
 from ganger.interpreting.workloads.gang_systems.volcano import filter_pod_requests
@@ -61,3 +62,17 @@ def unchecked_paths_of_applied_group(state: State, applied: RequestOutcome) -> I
         yield "spec.minResources"
     else:
         yield from (f"spec.minResources[{name}]" for name in least if least[name] > placed[name])
+
+
+def doubts_by_namespace(state: State, outcomes: Iterable[RequestOutcome]) -> dict[str, str]:
+    """Return a clause on the first unchecked field of the groups and claims that come with the jobs."""
+    doubts: dict[str, str] = {}
+    for each in outcomes:
+        namespace, _, name = each.key.rpartition("/")
+        unknown = (one for one in each.warnings if one.startswith(f'{UNKNOWN_FIELD}"spec.'))
+        paths = [one.removeprefix(UNKNOWN_FIELD).strip('"') for one in unknown]
+        if is_third_party_pod_group(each.object or {}):
+            paths += unchecked_paths_of_applied_group(state, each)
+        if paths and each.kind is not POD:
+            doubts.setdefault(namespace, f"the field {paths[0]} of {each.kind.name} {name} was not checked")
+    return doubts

@@ -18,9 +18,7 @@ from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
-from ganger.why.checks.awaited.ending_jobs import pod_will_end
-from ganger.why.checks.awaited.stalled_jobs import job_exists
-from ganger.why.next_runs.cron_jobs import active_cron_jobs
+from ganger.why.doors.whatif import active_cron_jobs, will_pods_end
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -103,9 +101,7 @@ def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:
         return False
     if not (is_job or kind.name in SCHEDULED_KINDS):
         return True
-    job = Ref.parse(f"{kind.name}/{outcome.key}")
-    pods = changed.for_other_job(job).job.pods if job_exists(changed, job) else ()
-    return all(pod_will_end(changed, pod) for pod in pods)
+    return will_pods_end(changed, Ref.parse(f"{kind.name}/{outcome.key}"))
 
 
 def _blocked_runs_of_past_jobs(
@@ -133,12 +129,14 @@ def _doubts_about_trimmed_pods(
     runs: Sequence["JobRow"], outcomes: Sequence[RequestOutcome], without: Case, changed: Case
 ) -> Iterator[str]:
     from ganger.changes.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
-    from ganger.why.checks.creation.pod_security import level_in_label
+    from ganger.interpreting.creation.pod_security import level_in_label
 
     for outcome in outcomes:
         doubt = None
         if outcome.kind.name == NAMESPACE.name:
-            before, after = (level_in_label(each, outcome.key) for each in (without, changed))
+            before, after = (
+                level_in_label(each.namespace_metadata(outcome.key)) for each in (without, changed)
+            )
             doubt = doubt_of_new_level(outcome.key, before, after)
         elif outcome.kind.name == SERVICE_ACCOUNT.name and outcome.object is None:
             doubt = doubt_of_deleted_account(Ref.parse(f"{SERVICE_ACCOUNT.name}/{outcome.key}"))

@@ -10,7 +10,7 @@ from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_admissions import AdmissionComparison
 from ganger.why.case.case import Case
-from ganger.why.case.room_once_admitted import dry_run_once_admitted, unknown_room_reason
+from ganger.why.doors.whatif import dry_run_once_admitted, unknown_room_reason
 
 _MAX_GANGS: Final = 100
 

@@ -18,8 +18,7 @@ from ganger.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.whatif.forking.forks import Fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.dead_workloads import with_overdue_evictions
-from ganger.why.checks.common.outages import outage_of
-from ganger.why.checks.common.program_logs import KUEUE
+from ganger.why.doors.whatif import describe_kueue_outage
 from ganger.worker.object_views import record_of
 
 
@@ -93,10 +92,8 @@ def simulate_kueue_cycles(fork: Fork, edited: Collection[Ref] = ()) -> KueueDeci
     }
     if not settled.at_rest:
         unknown |= dict.fromkeys(settled.admitted, "Workloads would preempt each other for ever")
-    if outage_of(case_in_fork(fork, NO_JOB), KUEUE.pods):
-        unknown |= dict.fromkeys(
-            settled.admitted, f"{KUEUE.name} does not run, and admits nothing until it does"
-        )
+    if outage := describe_kueue_outage(case_in_fork(fork, NO_JOB)):
+        unknown |= dict.fromkeys(settled.admitted, outage)
     admitted = {key: each for key, each in settled.admitted.items() if key not in unknown}
     evicted = {each.workload: each for each in settled.evicted}
     is_cut_off = any(each.cause == "cutOff" for found in settled.unknown.values() for each in found)

@@ -4,30 +4,26 @@ ganger cannot evaluate their rules, so the verdict on the submitted job stays. O
 """
 
 from collections.abc import Container, Iterable, Iterator
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.audit.refusals.by_api_server import jobs_in_state
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Audience, Phrase, Ref
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
 from ganger.history.lookup.jobs import top_owner_of
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding
 from ganger.interpreting.findings.shown import render_finding
-from ganger.interpreting.workloads.creation.refusals import CreationRefusal, refusal_in_status
+from ganger.interpreting.workloads.creation.refusals import CreationRefusal
 from ganger.interpreting.workloads.read_kinds.policies import ADMISSION_POLICY
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 from ganger.why.case.case import NO_JOB, Case
-from ganger.why.checks.creation.webhooks import RefusedByWebhookCheck, is_refuser_gone
-
-_MAX_EVENT_AGE_US: Final = 30 * 60 * SECOND
-"""A controller tries again after at most 1,000 seconds. Source: client-go, default_rate_limiters.go."""
+from ganger.why.submitted.refusals import refusal_that_outlasts_change
 
 
 class _RefusedJob(NamedTuple):
@@ -41,11 +37,7 @@ class NamespaceRefusals:
     def __init__(self, without: Fork, changed: Fork, namespaces: Container[str]) -> None:
         logged = Case(without.cluster, without.state, without.clock.now(), NO_JOB)
         with_change = case_in_fork(changed, NO_JOB)
-        self._refused = [
-            each
-            for each in _refused_jobs(logged, namespaces)
-            if not is_refuser_gone(with_change, each.refusal)
-        ]
+        self._refused = list(_refused_jobs(logged, with_change, namespaces))
 
     def add_to_undecided(
         self, jobs: Iterable[SubmittedJob], submissions: Iterable[Submission], dry_run: DryRun
@@ -68,22 +60,11 @@ class NamespaceRefusals:
         return replace(job, findings=(*job.findings, *found))
 
 
-def _refused_jobs(logged: Case, namespaces: Container[str]) -> Iterator[_RefusedJob]:
+def _refused_jobs(logged: Case, with_change: Case, namespaces: Container[str]) -> Iterator[_RefusedJob]:
     reported = (ref for ref in map(Ref.parse, jobs_in_state(logged.state)) if ref.namespace in namespaces)
     for job in sorted({top_owner_of(logged.cluster, logged.state, each) for each in reported}):
-        if (refusal := _standing_refusal(logged.for_other_job(job))) is not None:
+        if (refusal := refusal_that_outlasts_change(logged.for_other_job(job), with_change)) is not None:
             yield _RefusedJob(job, refusal)
-
-
-def _standing_refusal(case: Case) -> CreationRefusal | None:
-    """Return the refusal by which `why` says that a policy or webhook blocks a job, unless it is old."""
-    check = RefusedByWebhookCheck()
-    refusal = check.reported_refusal(case)
-    if refusal is None or not any(each.status is Effect.BLOCKS for each in check.run(case)):
-        return None
-    in_statuses = filter(None, (refusal_in_status(part.facts) for part in case.job.parts))
-    is_in_status = any(each.name == refusal.name for each in in_statuses)
-    return refusal if is_in_status or case.now - refusal.said.last <= _MAX_EVENT_AGE_US else None
 
 
 def _finding_of(refused: list[_RefusedJob]) -> Finding:

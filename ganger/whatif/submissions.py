@@ -37,13 +37,14 @@ from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.submitted_jobs import STOPPED_BY_DEADLINE, SubmittedJob
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
-from ganger.why.case.room_once_admitted import RULES_OF_GROUPS
 from ganger.why.checks.runner import findings_of
-from ganger.why.checks.scheduling.shared_disks import (
-    findings_of_disks_in_use,
-    findings_of_simulated_placement,
+from ganger.why.checks.submitted_job import (
+    CheckedObjects,
+    check_created_objects,
+    findings_once_placed,
+    needs_change_or_is_unknown,
 )
-from ganger.why.checks.submitted_job import CheckedObjects, check_created_objects, needs_change_or_is_unknown
+from ganger.why.doors.whatif import RULES_OF_GROUPS
 from ganger.why.submitted.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
 from ganger.why.submitted.unchecked import (
     adjust_for_extender,
@@ -128,7 +129,7 @@ class Submission(NamedTuple):
         ]
         has_enough = len(placed) >= min(self.needed, case.job.needed or self.needed)
         if has_enough and not _has_unplaced_gang(case, placed):
-            return True, [*lasting, *findings_of_simulated_placement(case), *findings_of_disks_in_use(case)]
+            return True, [*lasting, *findings_once_placed(case)]
         found = findings_of(case) if complete and case.job.pods else ()
         stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
         late = [

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.state.state import State
 from ganger.interpreting.findings.shown import ShownFinding
 from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
 from ganger.whatif.forking.forks import (
@@ -17,6 +18,7 @@ from ganger.whatif.forking.forks import (
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.submissions import Submission
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
+from ganger.why.case.case import Case
 from ganger.worker.batch import RequestOutcome
 
 _MOST_SEARCHES: Final = 5
@@ -79,18 +81,34 @@ def add_remedies_to_blocked_jobs(
             findings = refined.get(_same_findings_key(job), job.findings)
             yield replace(job, findings=findings, would_help_cut_off=True)
         else:
-            from ganger.whatif.submitted_remedies import with_remedies
-
             searches += 1
             key = _same_findings_key(job)
             case = with_case_before_change(without, case)
-            job = with_remedies(job, case, before=without.state, applied=applied, late=late)
+            job = _with_remedies(job, case, before=without.state, applied=applied, late=late)
             refined[key] = job.findings
             if submission.dry_run.is_changed:  # a changed template was tested without that webhook
                 job = replace(
                     job, would_help=tuple(one for one in job.would_help if job.subject not in one.subjects)
                 )
             yield job
+
+
+def _with_remedies(
+    job: SubmittedJob, case: Case, *, before: State, applied: Mapping[Ref, str], late: Callable[[], bool]
+) -> SubmittedJob:
+    """Return the submitted job with the remedies that would start it."""
+    from ganger.why.submitted.remedies import help_for_submitted_job
+
+    ref = Ref.parse(job.subject)
+    found = help_for_submitted_job(ref, job.findings, case, before=before, applied=applied, late=late)
+    return replace(
+        job,
+        findings=found.findings,
+        outlook=found.outlook,
+        would_help=found.remedies,
+        would_help_cut_off=found.is_cut_off,
+        would_help_failures=found.failures or UNSET,
+    )
 
 
 def _same_findings_key(job: SubmittedJob) -> Hashable:

@@ -38,6 +38,7 @@ from ganger.whatif.affected_jobs import (
     summarize_effects_by_job,
 )
 from ganger.whatif.answer import UnjudgedStart, WhatIf, mark_uncertain_starts_unknown
+from ganger.whatif.applied_gangs import doubts_by_namespace
 from ganger.whatif.blocked_runs import runs_blocked_by_change
 from ganger.whatif.drain import Drain, evictions_by_new_taints
 from ganger.whatif.forking.fork_policies import apply_policies
@@ -68,7 +69,6 @@ from ganger.whatif.submitted_results import (
 )
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.submitted.pod_dry_run import PodDryRun
-from ganger.why.submitted.unchecked import doubts_by_namespace
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 

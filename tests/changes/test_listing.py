@@ -2,7 +2,6 @@
 
 import pytest
 
-from ganger.changes import stuck_jobs
 from ganger.changes.listing import ChangesSearch, list_changes
 from ganger.counterfactuals import search_budget
 from ganger.domain.errors import BadRequest, NotFound
@@ -11,6 +10,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.history.times.moments import Moment
 from ganger.testing.manifests import node, pod
+from ganger.why.doors import changes as door
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import owned
 from support.paths import DATA
@@ -115,11 +115,9 @@ def test_answer_so_far_has_the_victims_found_and_calls_nothing_harmless(record, 
 
 
 def test_failed_search_costs_one_job_and_is_named(record, monkeypatch):
-    blame_of = stuck_jobs.blame_of
+    blame_of = door.blame_of
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (KeyError,))
-    monkeypatch.setattr(
-        stuck_jobs, "blame_of", lambda case, *rest: {"whole": blame_of}[case.ref.name](case, *rest)
-    )
+    monkeypatch.setattr(door, "blame_of", lambda case, *rest: {"whole": blame_of}[case.ref.name](case, *rest))
 
     answer = list_changes(record.cluster)
     assert (answer.any_hurt, answer.unexplained) == (True, ())

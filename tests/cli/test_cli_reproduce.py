@@ -11,7 +11,7 @@ import yaml
 from ganger import open as open_cluster
 from ganger.interpreting.findings.shortage import Unit
 from ganger.questions.notes import ProgressBar
-from ganger.reproduce.answers import Answer
+from ganger.why.comparing.same_answer import Answer
 from support.commands.cli_world import Ganger
 from support.objects.build import group, node, pod
 from support.paths import REPO

@@ -28,8 +28,7 @@ from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.bounded_store import BoundedStore
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.why.answer.concluding import shown_findings_and_prospect
-from ganger.why.answer.outlook import with_figures_of_headlines
+from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.waiting.failed_checks import CheckGuard
@@ -184,7 +183,7 @@ def _examine(cases: PastCases, rejection: LoggedRejection, position: int) -> Exa
 
 
 def _headline_of(case: Case) -> tuple[Finding, Outlook | None]:
-    findings, prospect = shown_findings_and_prospect(case, with_figures_of_headlines(case, findings_of(case)))
+    findings, prospect = figured_findings_and_prospect(case, findings_of(case))
     return next(iter(findings), _NO_CAUSE), None if prospect is None else prospect.outlook
 
 

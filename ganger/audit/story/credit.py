@@ -17,8 +17,7 @@ from ganger.interpreting.findings.changes import Change
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.outlook.past_rivals import Release
+from ganger.why.doors.audit import Release
 
 _MAX_TESTS: Final = 24
 """Copies of the cluster that are checked for one wait."""
@@ -92,17 +91,6 @@ def spare_room(case: Case, placement: Placement, resource: str) -> dict[str, int
         spare[name] = free - sum(
             pod.spec.shape.requested(resource) for pod in placement[name] if not pod.node
         )
-    return spare
-
-
-def spare_quota(case: Case, resource: str) -> dict[str, int]:
-    """Return by flavor how much of a resource's quota is left over when Kueue admits the job."""
-    queued = queued_workload(case)
-    spare: dict[str, int] = {}
-    for grade in () if queued is None else queued.admission.grades:
-        for need in (each for each in grade.resources if each.pair.resource == resource):
-            left = need.free - need.request
-            spare[grade.flavor] = min(left, spare.get(grade.flavor, left))
     return spare
 
 

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.audit.story.credit import Placement, needed_freers, placement_at, spare_quota, spare_room
+from ganger.audit.story.credit import Placement, needed_freers, placement_at, spare_room
 from ganger.audit.story.event_runs import EventRun
 from ganger.audit.story.items import StoryItem
 from ganger.audit.story.past_job import MAX_MOMENTS, LaterCause, PastJob, first_blocking_finding
@@ -50,7 +50,7 @@ from ganger.why.answer.shown_changes import (
     render_changes,
     render_operation,
 )
-from ganger.why.outlook.past_rivals import Release, Rivals
+from ganger.why.doors.audit import Release, Rivals, spare_quota
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""

@@ -12,7 +12,6 @@ from ganger.audit.story.event_runs import EventRun, group_into_runs, pod_changes
 from ganger.audit.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
 from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
-from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
@@ -38,13 +37,17 @@ from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.lives.runs import JobLife
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.chain import StoredEvent
-from ganger.store.errors import DamagedEvent
-from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.checks.runner import findings_of
-from ganger.why.checks.shortage.holders import Occupants
-from ganger.why.checks.shortage.record import with_holders
-from ganger.why.outlook.past_rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
+from ganger.why.doors.audit import (
+    MAX_FOLLOWED_EVENTS,
+    Rivals,
+    find_endless_jobs,
+    findings_with_holders,
+    rivals_in_kueue,
+    rivals_on_nodes,
+    search_for_changes,
+)
 from ganger.worker.cluster import Cluster
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
 from ganger.worker.object_views import record_of
@@ -254,7 +257,7 @@ class PastJob:
             self._findings[position] = []
             if (case := self.case_at(position)) is not None:
                 with left_out_if_unreadable():
-                    self._findings[position] = _findings_with_holders(as_its_attempt_saw_it(case))
+                    self._findings[position] = findings_with_holders(as_its_attempt_saw_it(case))
         return self._findings[position]
 
     def cause_at(self, position: int) -> Finding | None:
@@ -359,15 +362,13 @@ class PastJob:
 
     def endless_jobs_at_end(self) -> EndlessJobs | None:
         """Return the endless jobs that keep the job stuck at the end of the excerpt, or None."""
-        from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
-
         latest = self.findings_at(self.excerpt.last_position)
         case = self.case_at(self.excerpt.last_position)
         if case is None or not latest:
             return None
         try:
             with left_out_if_unreadable():
-                return endless_jobs_in_the_way(case, latest)
+                return find_endless_jobs(case, latest)
         except PluginError:
             return None  # the blame of the wait reports the plugin
         return None
@@ -390,7 +391,7 @@ class PastJob:
         position = self._position_to_blame(step)
         findings = self.findings_at(position)
         case = self.case_at(position) if any(each.needs_change for each in findings) else None
-        blame = Blame() if case is None else _search_for_changes(case, findings)
+        blame = Blame() if case is None else search_for_changes(case, findings)
         has_ended = position < self.excerpt.last_position
         are_new_pods = {(each.action, each.enlarges_pods) for each in blame.changes} == {(Action.GREW, False)}
         if has_ended and are_new_pods:
@@ -449,29 +450,6 @@ def _count_by_wait(rejections: Iterable[LoggedRejection], steps: Sequence[StoryS
         if wait.first_event.at - MAX_PAUSE_US <= rejection.at <= end + MAX_PAUSE_US:
             counts[wait] += 1
     return counts
-
-
-def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
-    """Return the blame, without the limits of gaps and prunes, which a story already names."""
-    from ganger.why.blame.search import CUT_SHORT, blame_of
-
-    budget = SearchBudget(None)
-    budget.scale_to_cluster(case.state)
-    try:
-        with budget.catching_errors("changes"):
-            blame = blame_of(case, findings, budget)
-    except DamagedEvent as damage:
-        skip_or_raise(damage)
-        return Blame(limits=(f"the search needs the damaged event at position {damage.position}",))
-    except PluginError:
-        return Blame(limits=("a plugin of the scheduler cannot be used",))
-    if error := budget.failures.get("changes"):
-        return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
-    return blame if CUT_SHORT in blame.limits else structs.replace(blame, limits=())
-
-
-def _findings_with_holders(case: Case) -> list[Finding]:
-    return [with_holders(case, each, Occupants(case)) for each in findings_of(case)]
 
 
 def first_blocking_finding(findings: list[Finding]) -> Finding | None:

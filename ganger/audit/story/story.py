@@ -25,8 +25,7 @@ from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.store.skipped_damage import skipping_damage
-from ganger.why.answer.shown_stops import render_stops
-from ganger.why.outlook.past_rivals import Rivals
+from ganger.why.doors.audit import Rivals, render_stops
 
 _JOB: Final = BatchJobReader.declared
 

@@ -29,7 +29,7 @@ from ganger.store.chain import StoredEvent
 from ganger.why.blame.undoing import OBJECT_ACTIONS, UndoneCopies
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.outlook.past_rivals import Release
+from ganger.why.doors.audit import Release
 
 LONGEST_REACTION_US: Final = 300 * SECOND
 """Another scheduler retries a Pod within this time."""

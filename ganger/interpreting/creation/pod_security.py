@@ -3,7 +3,7 @@
 AppArmor annotations and the hosts of probes are not judged, since a log does not store them.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from ganger.interpreting.creation.containers import Json, containers_of
@@ -118,3 +118,12 @@ def _security_context(holder: Json) -> dict[str, Any]:
 
 def _nested_field(holder: Json, outer: str, inner: str) -> Any:
     return (holder.get(outer) or {}).get(inner) or ""
+
+
+def level_in_label(metadata: Mapping[str, Any] | None) -> str | None:
+    """Return the level that a namespace's metadata enforces; None without that label, or the namespace."""
+    if metadata is None:
+        return None
+    labels = metadata.get("labels") or {}
+    level: str | None = labels.get(ENFORCE_LABEL)
+    return level

@@ -15,7 +15,7 @@ from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Effect, Finding, Stage
 from ganger.interpreting.quota.answers import Admission
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, VerdictComparison
-from ganger.why.answer.outlook import lasting_cause_first
+from ganger.why.answer.outlook import lasting_cause_first, with_figures_of_headlines
 from ganger.why.answer.present_wait import present_wait_of
 from ganger.why.answer.shown_stops import conclude_from_stops
 from ganger.why.answer.status import first_finding_with_code, status_of
@@ -93,6 +93,13 @@ def shown_findings_and_prospect(
         return with_reported, None
     prospect = prospect_of(case, findings)
     return lasting_cause_first(case, with_reported, prospect), prospect
+
+
+def figured_findings_and_prospect(
+    case: Case, findings: Sequence[Finding]
+) -> tuple[list[Finding], Prospect | None]:
+    """Return the same as `shown_findings_and_prospect`, with the figures of a full answer in each summary."""
+    return shown_findings_and_prospect(case, with_figures_of_headlines(case, findings))
 
 
 def analysis_without_pods(case: Case) -> Analysis:

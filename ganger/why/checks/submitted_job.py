@@ -104,6 +104,16 @@ def unexplained_kueue_refusals(after: Case, before: Sequence[Finding]) -> list[F
     return [each for each in before if each.stage is Stage.QUEUE and each.needs_change]
 
 
+def findings_once_placed(case: Case) -> list[Finding]:
+    """Return what is wrong with the disks of a job whose Pods a copy has placed."""
+    from ganger.why.checks.scheduling.shared_disks import (
+        findings_of_disks_in_use,
+        findings_of_simulated_placement,
+    )
+
+    return [*findings_of_simulated_placement(case), *findings_of_disks_in_use(case)]
+
+
 def findings_at_stages(case: Case, *stages: Stage) -> Iterator[Finding]:
     """Yield the findings of the checks of `stages`, without those of last resort."""
     for stage in stages:

@@ -1,7 +1,6 @@
 """The next runs that cannot start: those of CronJobs, and of the jobs of the last seven days.
 
-In `ganger/why/next_runs/`, `past_jobs.py` finds the jobs, and `resubmission.py` tests one of each list of
-equal jobs.
+`past_jobs.py` finds the jobs, and `resubmission.py` tests one of each list of equal jobs.
 """
 
 from collections import defaultdict

@@ -286,3 +286,14 @@ def _covered_duration(uses: Sequence[_CapacityUse], end: int) -> int:
         length += max(until - max(each.since, reached), 0)
         reached = max(reached, until)
     return length
+
+
+def spare_quota(case: Case, resource: str) -> dict[str, int]:
+    """Return by flavor how much of a resource's quota is left over when Kueue admits the job."""
+    queued = queued_workload(case)
+    spare: dict[str, int] = {}
+    for grade in () if queued is None else queued.admission.grades:
+        for need in (each for each in grade.resources if each.pair.resource == resource):
+            left = need.free - need.request
+            spare[grade.flavor] = min(left, spare.get(grade.flavor, left))
+    return spare

@@ -5,12 +5,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.objects import Pod
-from ganger.domain.state.state import State
-from ganger.interpreting.admission.admit import UNKNOWN_FIELD
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.workloads.controllers.gangs import queue_names_of_job
@@ -33,14 +30,12 @@ from ganger.interpreting.workloads.jobs.ownership import pods_and_groups_in
 from ganger.interpreting.workloads.jobs.pods_of_jobs import simulated_owner_reference
 from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.interpreting.workloads.queues.kueue.reading import QUEUE_LABEL
-from ganger.whatif.applied_gangs import is_third_party_pod_group, unchecked_paths_of_applied_group
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.autoscaler_outlook import is_lack_of_nodes
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
-from ganger.worker.batch import RequestOutcome
 
 _OS_LABEL: Final = "kubernetes.io/os"
 _UNREAD_GANG: Final = (
@@ -145,20 +140,6 @@ def unchecked_queue_clauses(
     for one in named_queues(written):
         if not (of_kueue if one.key == QUEUE_LABEL else one.name in queue_names_of_job(case.state, case.job)):
             yield f"it names the queue {one.name} in {one.path}, and that queue was not checked"
-
-
-def doubts_by_namespace(state: State, outcomes: Iterable[RequestOutcome]) -> dict[str, str]:
-    """Return a clause on the first unchecked field of the groups and claims that come with the jobs."""
-    doubts: dict[str, str] = {}
-    for each in outcomes:
-        namespace, _, name = each.key.rpartition("/")
-        unknown = (one for one in each.warnings if one.startswith(f'{UNKNOWN_FIELD}"spec.'))
-        paths = [one.removeprefix(UNKNOWN_FIELD).strip('"') for one in unknown]
-        if is_third_party_pod_group(each.object or {}):
-            paths += unchecked_paths_of_applied_group(state, each)
-        if paths and each.kind is not POD:
-            doubts.setdefault(namespace, f"the field {paths[0]} of {each.kind.name} {name} was not checked")
-    return doubts
 
 
 def may_fit_across_flavors(

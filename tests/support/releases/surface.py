@@ -100,7 +100,15 @@ def recorder_metrics() -> Iterator[str]:
 
 def remedy_sources(checkout: Path) -> list[str]:
     """Return the texts of the modules in `checkout` that can make remedies."""
-    folders = ("domain", "ganger/why", "live", "queries")  # the last two are those of earlier releases
+    of_earlier_releases = ("live", "queries")
+    folders = (
+        "domain",
+        "ganger/why",
+        "ganger/counterfactuals",
+        "ganger/explaining",
+        "ganger/trial",
+        *of_earlier_releases,
+    )
     paths = (path for each in folders for path in checkout.glob(f"{each}/**/*.py"))
     return [
         path.read_text()

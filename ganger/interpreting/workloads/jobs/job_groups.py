@@ -1,7 +1,7 @@
 """Makes the Workload and the PodGroups that a job asks for, and puts its new Pods into them.
 
 This is the one step from a job to its groups: `ganger apply`, `delete` and `reproduce` reach it through
-`pods_of_jobs.py`, and `whatif`, next runs and the tests of remedies through `why/trial/job_submission.py`.
+`pods_of_jobs.py`, and `whatif`, next runs and the tests of remedies through `ganger/trial/job_submission.py`.
 The names of the objects are ganger's own, since the controllers derive theirs from uids and revisions.
 """
 

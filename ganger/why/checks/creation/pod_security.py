@@ -6,7 +6,7 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import first_few
-from ganger.interpreting.creation.pod_security import ENFORCE_LABEL, pod_security_violations
+from ganger.interpreting.creation.pod_security import ENFORCE_LABEL, level_in_label, pod_security_violations
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
@@ -63,19 +63,10 @@ class PodSecurityCheck(TemplateCheck):
         return Objection((_enforced_level_clause(case, refusal.name), ("a Pod does not meet it",)), (remedy,))
 
 
-def level_in_label(case: Case, namespace: str) -> str | None:
-    """Return the level that a namespace's label enforces; None without that label, or the namespace."""
-    if (metadata := case.namespace_metadata(namespace)) is None:
-        return None
-    labels = metadata.get("labels") or {}
-    level: str | None = labels.get(ENFORCE_LABEL)
-    return level
-
-
 def _enforced_level(case: Case) -> str | None:
     if record_of(case.state, NAMESPACE.name, case.ref.namespace) is None:
         return None
-    level = level_in_label(case, case.ref.namespace)
+    level = level_in_label(case.namespace_metadata(case.ref.namespace))
     if level is None and case.original is not None and _enforced_level(case.original):
         return "privileged"  # the refusal came from the label, which the copy does not have
     return level

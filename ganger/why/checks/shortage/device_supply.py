@@ -6,7 +6,7 @@ That is so if any free devices that match a request will do, and each serves one
 - Each matching device is on one node, is not shared or partitioned, and matches only one of the resources.
 - Each matching device is free, or one bound Pod uses it. So it is free when that Pod has ended.
 
-Otherwise there is no count, and `explaining/misfits/devices.py` says what the allocator has found.
+Otherwise there is no count, and `ganger/explaining/misfits/devices.py` says what the allocator has found.
 """
 
 from collections import Counter

@@ -5,19 +5,19 @@ so a command about one of them becomes words about its manifest.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import SubmitAgain
-from ganger.interpreting.findings.finding import Finding, Remedy
+from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.interpreting.findings.shown import ShownFinding, render_finding
-from ganger.whatif.submitted_jobs import SubmittedJob
+from  import ShownRemedy
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
@@ -34,10 +34,26 @@ from ganger.why.submitted.unchecked import with_ample_extender_resources
 _TEMPLATE_KINDS: Final = (Fix.CHANGE_TEMPLATE, Fix.USE_OTHER_NODES)
 
 
-def with_remedies(
-    job: SubmittedJob, case: Case, *, before: State, applied: Mapping[Ref, str], late: Callable[[], bool]
-) -> SubmittedJob:
-    """Return the submitted job with the remedies that would start it.
+class SubmissionHelp(NamedTuple):
+    """What `why` shows for a submitted job. `is_cut_off` means that some remedies were not tried."""
+
+    findings: tuple[ShownFinding, ...]
+    outlook: Outlook | UnsetType
+    remedies: tuple[ShownRemedy, ...]
+    is_cut_off: bool
+    failures: tuple[str, ...]
+
+
+def help_for_submitted_job(
+    job: Ref,
+    known: tuple[ShownFinding, ...],
+    case: Case,
+    *,
+    before: State,
+    applied: Mapping[Ref, str],
+    late: Callable[[], bool],
+) -> SubmissionHelp:
+    """Search for the remedies that would start a submitted job, of which the findings `known` are shown.
 
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
@@ -47,7 +63,7 @@ def with_remedies(
     remedies = search.remedies
     failures = search.failures
     created = {ref for ref, change in applied.items() if change == "created"}
-    if Ref.parse(job.subject) in created:
+    if job in created:
         anew = _search_ignoring_bound_pods(case, late)
         remedies += _further_changes_of_job(case.ref, anew.remedies, {each.kind for each in remedies})
         failures += tuple(each for each in anew.failures if each not in failures)
@@ -58,13 +74,12 @@ def with_remedies(
             key=lambda each: (each.is_detail, each.kind != Fix.SCALE_UP, each.kind not in _TEMPLATE_KINDS)
         )
     shown = filter(None, (commands_to_manifest_edits(each, {*applied, *created}) for each in remedies))
-    return replace(
-        job,
-        findings=_findings_as_in_why(job, case, search.findings) if search.findings else job.findings,
+    return SubmissionHelp(
+        findings=_findings_as_in_why(job, known, case, search.findings) if search.findings else known,
         outlook=prospect_of(case, search.findings).outlook if search.findings else UNSET,
-        would_help=render_remedies(shown, Audience(job.namespace)),
-        would_help_cut_off=bool(search.not_tried),
-        would_help_failures=failures or UNSET,
+        remedies=render_remedies(shown, Audience(job.namespace)),
+        is_cut_off=bool(search.not_tried),
+        failures=failures,
     )
 
 
@@ -85,14 +100,14 @@ def _further_changes_of_job(job: Ref, found: Sequence[Remedy], known: Collection
 
 
 def _findings_as_in_why(
-    job: SubmittedJob, case: Case, findings: Sequence[Finding]
+    job: Ref, known: tuple[ShownFinding, ...], case: Case, findings: Sequence[Finding]
 ) -> tuple[ShownFinding, ...]:
     """Return the job's findings with the headline of `why`, if both have found the same first cause."""
-    if not job.findings or job.findings[0].code != findings[0].code:
-        return job.findings
+    if not known or known[0].code != findings[0].code:
+        return known
     main, *others = lasting_cause_first(case, findings, prospect_of(case, findings))
-    headline = replace(render_finding(main, Audience(job.namespace)), status=job.findings[0].status)
+    headline = replace(render_finding(main, Audience(job.namespace)), status=known[0].status)
     passing = {each.code for each in others if each.is_detail}
-    replaced = next((each for each in job.findings if each.code == main.code), None)
-    kept = (each for each in job.findings if each is not replaced)
+    replaced = next((each for each in known if each.code == main.code), None)
+    kept = (each for each in known if each is not replaced)
     return headline, *(replace(each, level=2) if each.code in passing else each for each in kept)

@@ -1,0 +1,68 @@
+"""What the story of a job asks about its past: the causes, the jobs in the way, and the changes to blame."""
+
+from msgspec import structs
+
+from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.domain.errors import PluginError
+from ganger.interpreting.findings.changes import Blame
+from ganger.interpreting.findings.endless_jobs import EndlessJobs
+from ganger.interpreting.findings.finding import Finding
+from ganger.store.errors import DamagedEvent
+from ganger.store.skipped_damage import skip_or_raise
+from ganger.why.answer.shown_stops import render_stops
+from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.shortage.holders import Occupants
+from ganger.why.checks.shortage.record import with_holders
+from ganger.why.outlook.past_rivals import (
+    MAX_FOLLOWED_EVENTS,
+    Release,
+    Rivals,
+    rivals_in_kueue,
+    rivals_on_nodes,
+    spare_quota,
+)
+
+__all__ = [
+    "MAX_FOLLOWED_EVENTS",
+    "Release",
+    "Rivals",
+    "find_endless_jobs",
+    "findings_with_holders",
+    "render_stops",
+    "rivals_in_kueue",
+    "rivals_on_nodes",
+    "search_for_changes",
+    "spare_quota",
+]
+
+
+def search_for_changes(case: Case, findings: list[Finding]) -> Blame:
+    """Return the blame, without the limits of gaps and prunes, which a story already names."""
+    from ganger.why.blame.search import CUT_SHORT, blame_of
+
+    budget = SearchBudget(None)
+    budget.scale_to_cluster(case.state)
+    try:
+        with budget.catching_errors("changes"):
+            blame = blame_of(case, findings, budget)
+    except DamagedEvent as damage:
+        skip_or_raise(damage)
+        return Blame(limits=(f"the search needs the damaged event at position {damage.position}",))
+    except PluginError:
+        return Blame(limits=("a plugin of the scheduler cannot be used",))
+    if error := budget.failures.get("changes"):
+        return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
+    return blame if CUT_SHORT in blame.limits else structs.replace(blame, limits=())
+
+
+def findings_with_holders(case: Case) -> list[Finding]:
+    """Run all checks, and name in each shortage the jobs that hold the room."""
+    return [with_holders(case, each, Occupants(case)) for each in findings_of(case)]
+
+
+def find_endless_jobs(case: Case, findings: list[Finding]) -> EndlessJobs | None:
+    """Return the endless jobs that keep the job stuck, or None. Few stories need to load this search."""
+    from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
+
+    return endless_jobs_in_the_way(case, findings)
