@@ -30,6 +30,8 @@ FIRST = not (CHECKOUT / "ganger").exists()
 
 def own(name: str, first: str | None = None):
     """An object of the release, by its name below `ganger`. `first` is its module in the first release."""
+    if not (CHECKOUT / "ganger" / "interpreting").exists():  # up to 0.7.0, domain/ had all pure code
+        name = name.replace("interpreting.", "domain.")
     if not FIRST:
         return resolve_name(f"ganger.{name}")
     return resolve_name(f"{first}:{name.partition(':')[2]}" if first else name)
@@ -56,7 +58,7 @@ def record(store) -> None:
     adviser = own("advising.adviser:Adviser")(cluster)
     for name in ("kueue", "volcano", "native"):
         seen = [
-            own("domain.observing.observer:Observation")(
+            own("interpreting.observing.observer:Observation")(
                 "ADDED", each["apiVersion"].rpartition("/")[0], each["kind"], each
             )
             for each in json.loads((EXAMPLES / "clusters" / f"{name}.json").read_text())["items"]
@@ -65,7 +67,7 @@ def record(store) -> None:
             [
                 each
                 for each in seen
-                if own("domain.workloads.needed_kinds:is_needed_kind")(each.api_group, each.kind)
+                if own("interpreting.workloads.needed_kinds:is_needed_kind")(each.api_group, each.kind)
             ],
             {},
         )

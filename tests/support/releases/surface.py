@@ -100,13 +100,9 @@ def recorder_metrics() -> Iterator[str]:
 
 def remedy_sources(checkout: Path) -> list[str]:
     """Return the texts of the modules in `checkout` that can make remedies."""
-    folders = ("domain", "ganger/why", "live", "queries")  # the last two are those of earlier releases
+    folders = ("domain", "ganger/interpreting", "ganger/why", "live", "queries")  # the last two are older
     paths = (path for each in folders for path in checkout.glob(f"{each}/**/*.py"))
-    return [
-        path.read_text()
-        for path in paths
-        if not path.is_relative_to(checkout / "ganger/interpreting/admission")
-    ]
+    return [path.read_text() for path in paths if "admission" not in path.relative_to(checkout).parts[:3]]
 
 
 def remedy_kinds(checkout: Path) -> set[str]:
