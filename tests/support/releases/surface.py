@@ -100,21 +100,11 @@ def recorder_metrics() -> Iterator[str]:
 
 def remedy_sources(checkout: Path) -> list[str]:
     """Return the texts of the modules in `checkout` that can make remedies."""
-    of_earlier_releases = ("live", "queries")
-    folders = (
-        "domain",
-        "ganger/why",
-        "ganger/counterfactuals",
-        "ganger/explaining",
-        "ganger/trial",
-        *of_earlier_releases,
-    )
+    in_ganger = ("interpreting", "explaining", "counterfactuals", "trial", "why")
+    older = ("live", "queries")
+    folders = ("domain", *(f"ganger/{each}" for each in in_ganger), *older)
     paths = (path for each in folders for path in checkout.glob(f"{each}/**/*.py"))
-    return [
-        path.read_text()
-        for path in paths
-        if not path.is_relative_to(checkout / "ganger/interpreting/admission")
-    ]
+    return [path.read_text() for path in paths if "admission" not in path.relative_to(checkout).parts[:3]]
 
 
 def remedy_kinds(checkout: Path) -> set[str]:
