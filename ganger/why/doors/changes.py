@@ -61,5 +61,6 @@ def blame_once_for_equal_jobs(case: Case, new_budget: Callable[[], SearchBudget]
 
 
 def is_marked_for_deletion(case: Case, row: JobRow) -> bool:
+    """Return True if the object of the job has a deletionTimestamp."""
     parts = case.for_other_job(row.ref).job.parts
     return bool(parts) and "deletionTimestamp" in metadata_of(parts[0])

@@ -17,7 +17,7 @@ from ganger.interpreting.findings.edits import SubmitAgain
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.interpreting.findings.shown import ShownFinding, render_finding
-from  import ShownRemedy
+from ganger.why.answer.explanation import HelpfulChange
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
@@ -39,7 +39,7 @@ class SubmissionHelp(NamedTuple):
 
     findings: tuple[ShownFinding, ...]
     outlook: Outlook | UnsetType
-    remedies: tuple[ShownRemedy, ...]
+    remedies: tuple[HelpfulChange, ...]
     is_cut_off: bool
     failures: tuple[str, ...]
 
