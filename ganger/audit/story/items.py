@@ -3,8 +3,8 @@
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.shown import ShownFinding
-from ganger.why.answer.explanation import ShownStop
 
 
 class StoryItem(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,6 +1,7 @@
 """The lines about a job's stops that the terminal and the agent show."""
 
-from ganger.why.answer.explanation import Explanation, ShownStop
+from ganger.interpreting.describing.shown_stop import ShownStop
+from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.wait_lines import format_past_time
 
 

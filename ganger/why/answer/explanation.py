@@ -27,6 +27,7 @@ from ganger.interpreting.describing.figures import (
     TreeNode,
     VerdictKind,
 )
+from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Loss, Outlook
 from ganger.interpreting.findings.remedy_kinds import Fix
@@ -34,10 +35,8 @@ from ganger.interpreting.findings.shown import (
     JobCounts,
     ShownAdmission,
     ShownFinding,
-    ShownQuote,
     ShownWarning,
 )
-from ganger.interpreting.findings.stops import StopCause
 
 LEVELS = (0, 1, 2, 3)
 """Levels of detail. 0: verdict and summary. 1: quorum, reasons by shape, the tree. 2: nodes grouped by
@@ -155,29 +154,6 @@ class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     """Sentences about the operation's blamed nodes: their bad conditions, and other changes of that time."""
     tested: bool = True
     """False if ganger cannot test the change on a copy, so that it need not be the cause."""
-
-
-class ShownStop(ExplanationPart, frozen=True, kw_only=True):
-    """One stop of a job. If the end of one member has brought down its gang, that is one stop."""
-
-    time: str
-    """When the job was stopped, in RFC 3339."""
-    cause: StopCause
-    """Why the job was stopped."""
-    by: str | None = None
-    """The program that stopped the job. None if it is not known."""
-    preemptor: str | None = None
-    """The subject of the job that got the capacity, or None. Names that the reader may not see are masked."""
-    pod: str | None = None
-    """The name of the first Pod that ended. None if it is not known."""
-    node: str | None = None
-    """The node of that Pod. None if it is not known."""
-    ran_seconds: int | None = None
-    """How long the job had run since its last start, in seconds. None if that is not known."""
-    text: str
-    """The words that follow the job's name, such as `was preempted by Job hot after 40m`."""
-    said: ShownQuote | None = None
-    """What the program said. None if it said nothing, or if the reader may not see the preemptor."""
 
 
 class StopSummary(ExplanationPart, frozen=True, kw_only=True):

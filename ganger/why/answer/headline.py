@@ -10,12 +10,13 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.interpreting.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.read_kinds.events import is_eviction_event
-from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange, ShownStop
+from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 
 _LABELS: Final = {
     Effect.BLOCKS: "Also",

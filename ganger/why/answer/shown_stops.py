@@ -7,12 +7,13 @@ from msgspec import UNSET, UnsetType
 
 from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.describing.stop_words import count_by_cause, describe_stop, describe_stop_counts
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.interpreting.findings.shown import render_quote
 from ganger.interpreting.findings.stops import FAILURES, JobStops, Stop, StopCause
-from ganger.why.answer.explanation import ShownStop, StopSummary
+from ganger.why.answer.explanation import StopSummary
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import LONGEST_REPLACEMENT_US
