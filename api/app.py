@@ -18,6 +18,7 @@ from ganger.api.errors import add_error_handlers
 from ganger.api.kubernetes.fast_path import FastPath
 from ganger.api.kubernetes.object_schemas import object_schemas
 from ganger.api.pages import routes as pages
+from ganger.api.response_schemas import response_schemas
 from ganger.api.routers import (
     attempts,
     changes,
@@ -42,7 +43,6 @@ from ganger.api.routers import (
     whatif,
     why,
 )
-from ganger.api.schemas import response_schemas
 from ganger.api.suggestions import add_wrong_path_handlers
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.url_parameters import reject_unknown_parameters

@@ -1,24 +1,17 @@
 """The clusters that this server serves. Each is opened with the first request for it."""
 
-import asyncio
 import logging
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import Annotated, Final, cast
 
 from fastapi import Depends, Request
 
-from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.errors import bad_value_error
-from ganger.api.kubernetes.list_cache import ListCache
-from ganger.api.kubernetes.watch_stream import WatchBroadcaster
-from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
-from ganger.api.pages.page_cache import PageCache
+from ganger.api.served_cluster import ClusterOpener, ServedCluster, serve_cluster
 from ganger.api.shared_results import SharedResults
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.tenants.read_names import ReadNames
@@ -52,35 +45,7 @@ LONG_REST_US: Final = 86_400 * SECOND
 log = logging.getLogger("ganger.server")
 
 
-@dataclass(frozen=True)
-class ServedCluster:
-    """An open cluster, with its queue of writes, its watch streams and its caches."""
-
-    cluster: Cluster
-    log: EventLog
-    """The log that the followers and the cached answers are about."""
-    requests: RequestBatcher
-    tail: LogGrowthWaiter
-    broadcast: WatchBroadcaster
-    help: HelpCache
-    trials: RemedySimulator
-    pages: PageCache
-    examinations: ExaminationCache = field(default_factory=ExaminationCache)
-    past_harm: PastHarm = field(default_factory=PastHarm)
-    lists: ListCache = field(default_factory=ListCache)
-    user: str | None = None
-
-    def as_user(self, user: str | None) -> "ServedCluster":
-        """The same cluster, where changes are logged under the name of `user`."""
-        return self if user is None else replace(self, user=user)
-
-    def close(self) -> None:
-        """Answer the requests that were accepted, then close the cluster."""
-        self.requests.close()
-        self.tail.close()
-
-
-class Clusters:
+class Clusters(ClusterOpener):
     """The server's open clusters. Each is opened on first use, and then verified in the background.
 
     The `default` cluster is opened at once. `clock` creates each cluster's clock. With `work`, a pool of
@@ -222,13 +187,10 @@ class Clusters:
         return self._build_served_cluster(cluster, RequestBatcher(cluster, self._writers))
 
     def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
-        """Build a ServedCluster with a new log watcher, a new watch broadcaster and empty caches."""
-        tail = LogGrowthWaiter(self.store, cluster.log.stream)
-        kept = HelpCache(cluster)
-        broadcast, pages = WatchBroadcaster(cluster, tail), PageCache(cluster)
-        return ServedCluster(
-            cluster, cluster.log, requests, tail, broadcast, kept, RemedySimulator(kept), pages
-        )
+        """Build a ServedCluster with empty caches."""
+        help_cache = HelpCache(cluster)
+        tool_caches = (help_cache, RemedySimulator(help_cache), ExaminationCache(), PastHarm())
+        return serve_cluster(cluster, requests, tool_caches)
 
     def _raise_if_closed(self, _position: int) -> None:
         """Raise StoreUnavailable if the server is shutting down, to abort the fold of a long log."""
@@ -259,31 +221,6 @@ def _warn_if_log_has_rested(cluster: Cluster) -> None:
 async def _get_clusters(request: Request) -> Clusters:
     return cast(Clusters, request.app.state.clusters)
 
-
-async def get_existing_cluster(request: Request) -> ServedCluster:
-    """The cluster that the path selects. Raises NotFound."""
-    return await _resolve_cluster(request, must_exist=True)
-
-
-async def _get_or_create_cluster(request: Request) -> ServedCluster:
-    return await _resolve_cluster(request, must_exist=False)
-
-
-async def _resolve_cluster(request: Request, *, must_exist: bool) -> ServedCluster:
-    clusters = await _get_clusters(request)
-    name = request.scope.get(CLUSTER_KEY, clusters.default)
-    served = clusters.get_if_open(name)
-    if served is None or (must_exist and served.cluster.position == 0):
-        opening = partial(clusters.open, name, must_exist=must_exist)
-        served = await asyncio.get_running_loop().run_in_executor(clusters.openers, opening)
-    return served.as_user(user_access_of(request).user)
-
-
-ExistingCluster = Annotated[ServedCluster, Depends(get_existing_cluster)]
-"""The cluster that the path selects; 404 if there is none."""
-
-AnyCluster = Annotated[ServedCluster, Depends(_get_or_create_cluster)]
-"""The cluster that the path selects; a new one if there is none."""
 
 AllClusters = Annotated[Clusters, Depends(_get_clusters)]
 """All clusters of the server."""

@@ -10,10 +10,10 @@ from fastapi.responses import Response
 from fastapi.routing import APIRoute, iter_route_contexts
 
 from ganger.api.access import CLUSTER_KEY, access_policy_of
-from ganger.api.clusters import get_existing_cluster
 from ganger.api.concurrency_limits import run_in_question_slot
 from ganger.api.errors import UnknownPath, WrongPath, error_response, unknown_route_error
 from ganger.api.nearest_route import API_ROOT, Suggestion, find_nearest_path
+from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.subjects import resolve_parameter
 from ganger.api.url_parameters import query_parameter_names, required_parameter_names
 from ganger.domain.errors import GangerError, NotFound

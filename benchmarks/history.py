@@ -13,7 +13,8 @@ from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from benchmarks.sample_logs import filled, running, sample_log
 from benchmarks.workbench import scratch_store
 from ganger.api.app import create_app
-from ganger.api.clusters import Clusters, ExistingCluster
+from ganger.api.clusters import Clusters
+from ganger.api.served_cluster import ExistingCluster
 from ganger.domain.kube.kinds import NODE
 from ganger.history.history import stored_events_of
 from ganger.store.engine import Store

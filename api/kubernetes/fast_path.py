@@ -15,7 +15,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.bodies import read_manifest
-from ganger.api.clusters import Clusters, ServedCluster
+from ganger.api.clusters import Clusters
 from ganger.api.errors import handle_ganger_error
 from ganger.api.kubernetes import writing
 from ganger.api.kubernetes.reading import StateAndTime, get_object
@@ -23,6 +23,7 @@ from ganger.api.kubernetes.resource import Resource, stored_resources
 from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.kubernetes.unknown_fields import FieldValidation, parse_field_validation
 from ganger.api.replies import json_reply
+from ganger.api.served_cluster import ServedCluster
 from ganger.domain.errors import GangerError
 
 _PATH: Final = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+))?/([^/]+)(?:/([^/]+))?")

@@ -9,7 +9,6 @@ from typing import Any, Final, NamedTuple
 
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import ServedCluster
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.listing import (
     Lister,
@@ -21,6 +20,7 @@ from ganger.api.kubernetes.listing import (
     parse_label_selector,
 )
 from ganger.api.kubernetes.resource import Resource
+from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import AT_HELP, MAX_INT64, check_not_future, parse_moment
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind, not_found_error

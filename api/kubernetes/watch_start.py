@@ -5,7 +5,6 @@ from typing import Final
 
 from fastapi.responses import Response, StreamingResponse
 
-from ganger.api.clusters import ServedCluster
 from ganger.api.kubernetes.listing import list_objects
 from ganger.api.kubernetes.reading import (
     ListQuery,
@@ -27,6 +26,7 @@ from ganger.api.kubernetes.watch_stream import (
     watch_event_lines,
 )
 from ganger.api.replies import JSON
+from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.errors import Expired
 from ganger.worker.cluster import Cluster

@@ -11,7 +11,6 @@ import msgspec
 from fastapi.responses import Response
 
 from ganger.api.bodies import MAX_BODY_BYTES, SMALL_BODY_BYTES, ensure_type_meta, json_size
-from ganger.api.clusters import ServedCluster
 from ganger.api.errors import RequestEntityTooLarge, bad_value_error
 from ganger.api.kubernetes.listing import ListPage
 from ganger.api.kubernetes.patches import Change
@@ -19,6 +18,7 @@ from ganger.api.kubernetes.reading import page_to_list_body
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.kubernetes.unknown_fields import FieldValidation
 from ganger.api.replies import json_reply
+from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import MAX_INT64
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.events.envelope import canonical_json

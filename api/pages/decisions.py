@@ -13,11 +13,11 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from pydantic import Field
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, QuestionPageRoute, resolve_time_field
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.routers.rejections import FilterQuery, make_examiner
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import state_as_of
 from ganger.audit.refusals.standing import REFUSED
 from ganger.audit.rejection_causes.waits import LATE_NOTE, FoldedWait

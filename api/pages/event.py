@@ -7,8 +7,8 @@ from fastapi import Request
 from fastapi.responses import Response
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ExistingCluster
 from ganger.api.pages.frame import KINDS_WITH_PAGES, page_router, render_stateless_page
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import visible_event
 from ganger.api.url_parameters import Position
 from ganger.domain.errors import Expired

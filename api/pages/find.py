@@ -6,10 +6,11 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import AllClusters, ExistingCluster
+from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.pages.frame import At, PageFrame, PageRoute, render_stateless_page, resolve_human_time
 from ganger.api.pages.links import ROOT, Links
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import make_name_resolver
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of

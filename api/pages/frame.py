@@ -13,7 +13,6 @@ from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import CLUSTER_KEY, PathRight, user_access_of
-from ganger.api.clusters import get_existing_cluster
 from ganger.api.concurrency_limits import (
     ConcurrencyLimit,
     PastStateRoute,
@@ -26,6 +25,7 @@ from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED_KINDS
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.templating import PageInParts, html_response, render_template
+from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.suggestions import with_suggestion
 from ganger.api.tenants.answers import redact_page_values
 from ganger.domain.errors import GangerError

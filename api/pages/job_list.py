@@ -9,12 +9,12 @@ from fastapi import Request
 from pydantic import BaseModel, Field, StringConstraints
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ServedCluster
 from ganger.api.pages.frame import At, PageFrame
 from ganger.api.pages.gantt import longest_waits_template_values
 from ganger.api.pages.key_figures import KeyFigure, cluster_usage_figures
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.routers.why import visible_unstarted_jobs
+from ganger.api.served_cluster import ServedCluster
 from ganger.api.shared_results import MAX_AGE_US, Computed, SharedQuestion, SharedResults
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.ages import format_duration

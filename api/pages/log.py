@@ -8,10 +8,10 @@ from typing import Annotated, Final, NamedTuple
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, QuestionPageRoute
 from ganger.api.pages.links import ROOT
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import make_visibility_predicate, visible_event
 from ganger.api.url_parameters import check_not_future, state_as_of
 from ganger.replay.steps import MODEL_NOTE, LogView, Step, batch_start, fold_steps

@@ -9,13 +9,14 @@ from fastapi import APIRouter, Path, Query, Request
 from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
+from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import ConcurrencyLimit, run_in_question_slot
 from ganger.api.pages.frame import At, MarkedChange, PageFrame, PageRoute, resolve_time_field
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.slider import render_timeline_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.routers.changes import ChangesQuery, wait_for_changes
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.url_parameters import MAX_INT64, parse_time, state_as_of
 from ganger.changes.items import Changes

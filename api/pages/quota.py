@@ -7,9 +7,9 @@ from fastapi.responses import Response
 from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router
 from ganger.api.pages.paging import paginate
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of
 from ganger.quota.listing import FEW_JOBS, QuotaQueue, queues_with_tree_depth

@@ -11,7 +11,6 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.formatting import format_short_time, format_url_time
@@ -23,6 +22,7 @@ from ganger.api.pages.page_cache import make_timeout_check
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.time_axis import Tick, axis_percent, time_ticks
 from ganger.api.routers.report import PARTIAL_REPORT_NOTE
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import show_own_names
 from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds

@@ -10,7 +10,7 @@ from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
 
 from ganger.api.access import CLUSTER_KEY, user_access_of
-from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
+from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.errors import bad_value_error
 from ganger.api.pages import decisions, event, find, log, operations, quota, report, static_files, would_help
@@ -33,6 +33,7 @@ from ganger.api.pages.slider import render_timeline_part
 from ganger.api.pages.story import render_story_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.would_help import remedies_template_values, render_remedies_part
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.subjects import find_job_for_path, parse_history_kind, parse_path_kind
 from ganger.api.suggestions import cluster_prefix_of
 from ganger.api.tenants.answers import make_visibility_predicate

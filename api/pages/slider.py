@@ -11,7 +11,6 @@ from functools import partial
 from fastapi import Request
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ServedCluster
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.formatting import format_url_time
 from ganger.api.pages.frame import PageFrame
@@ -24,6 +23,7 @@ from ganger.api.pages.timeline_chart import (
     column_index_of_moment,
     column_start_times,
 )
+from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import parse_time, pick_aliased_parameter
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.timeline import (

@@ -9,11 +9,11 @@ from typing import Final, NamedTuple
 from fastapi import Request
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ServedCluster
 from ganger.api.pages.formatting import CARDS, JOBS, format_short_time, resource_display_name
 from ganger.api.pages.frame import MarkedChange, PageFrame
 from ganger.api.pages.page_cache import make_timeout_check
 from ganger.api.pages.time_axis import Tick, time_ticks
+from ganger.api.served_cluster import ServedCluster
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339

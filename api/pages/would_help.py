@@ -9,13 +9,13 @@ from typing import Final, NamedTuple
 from fastapi import Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
 from ganger.api.pages.frame import At, MarkedChange, PageFrame, page_router
 from ganger.api.pages.links import Links, object_path
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.time_axis import axis_percent, time_ticks
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
@@ -28,10 +28,10 @@ from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.findings.finding import Fix
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
-from ganger.whatif.remedy_simulation import AffectedJob, TriedHelp, proved_remedies_by_name
+from ganger.whatif.remedy_simulation import AffectedJob, RemedySimulator, TriedHelp, proved_remedies_by_name
 from ganger.why.answer.explanation import BlamedChange, Explanation
 from ganger.why.answer.headline import headline_of, remedies_of
-from ganger.why.help_cache import HelpQuestion, url_names_of_changes
+from ganger.why.help_cache import HelpCache, HelpQuestion, url_names_of_changes
 from ganger.why.question import why
 
 router = page_router()
@@ -49,7 +49,8 @@ async def render_remedies_part(
 
     def search_remedies() -> dict[str, object]:
         sees = make_visibility_predicate(request)
-        found = served.help.explain_with_remedies(question, partial(has_disconnected, request), sees=sees)
+        help_cache = served.tool_cache(HelpCache)
+        found = help_cache.explain_with_remedies(question, partial(has_disconnected, request), sees=sees)
         linked = [
             name
             for name, each in proved_remedies_by_name(found, sees).items()
@@ -106,7 +107,7 @@ def what_if(
     explanation = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
 
     def comparison_values() -> dict[str, object]:
-        tried = served.trials.simulate_remedy(
+        tried = served.tool_cache(RemedySimulator).simulate_remedy(
             question, change, partial(has_disconnected, request), make_visibility_predicate(request)
         )
         view = RemedyComparisonView(tried, Links(request, at))

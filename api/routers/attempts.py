@@ -10,12 +10,12 @@ from fastapi.responses import Response
 from pydantic import Field
 
 from ganger.advising.logged_advice import ADVISED
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import encode_log_item, encode_log_page, raw_json_reply
 from ganger.api.schemas import AttemptPage, AttemptRecord, openapi_responses
 from ganger.api.selection_query import SelectionQuery
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import parse_subject
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import Position, check_not_future

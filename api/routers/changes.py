@@ -10,16 +10,18 @@ from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
+from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import CLIENT_HAS_LEFT, client_identity, run_in_question_slot
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.shared_searches import Question, SharedSearch, SharedSearches
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import MAX_INT64, parse_optional_moment
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.changes.items import Changes, SearchProgress
 from ganger.changes.listing import ChangesSearch
+from ganger.changes.past_harm import PastHarm
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.history.times.moments import MOMENT_FORMS, as_start_of_period
@@ -171,7 +173,7 @@ class _Asker:
             position=query.position,
             with_harmless=query.all,
             sees=make_visibility_predicate(self._request),
-            past=self._served.past_harm,
+            past=self._served.tool_cache(PastHarm),
         )
 
     def _result_of(self, search: SharedSearch) -> Changes | GangerError:

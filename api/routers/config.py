@@ -4,12 +4,12 @@ from fastapi import APIRouter, Request
 from fastapi.responses import Response
 
 from ganger.api.bodies import MEDIA_TYPES, read_manifest
-from ganger.api.clusters import AnyCluster, ExistingCluster
 from ganger.api.concurrency_limits import PastStateRoute
 from ganger.api.kubernetes import writing
 from ganger.api.replies import json_reply
 from ganger.api.routers.objects import DryRun
 from ganger.api.schemas import Configuration, openapi_responses, schema_ref
+from ganger.api.served_cluster import AnyCluster, ExistingCluster
 from ganger.api.url_parameters import At, state_as_of
 from ganger.interpreting.admission.configuration.write import CONFIGURATION, dump_configuration
 

@@ -5,10 +5,10 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from fastapi.responses import Response
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import From, To, parse_optional_moment, pick_aliased_parameter
 from ganger.domain.errors import BadRequest
 from ganger.history.diff import diff_cluster_between

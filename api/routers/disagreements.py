@@ -5,10 +5,10 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from fastapi.responses import Response
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.disagreements.listing import DisagreementList, find_disagreements
 from ganger.history.times.moments import MOMENT_FORMS

@@ -10,12 +10,12 @@ from fastapi import APIRouter, Depends, Query, Request
 from fastapi.responses import Response, StreamingResponse
 from starlette.types import Message, Send
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import add_warning_headers
 from ganger.api.routers.log import NDJSON
 from ganger.api.schemas import Head, openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import NotFound
 from ganger.exporting.log_window import align_range_to_batches, build_start_with_older_events

@@ -6,10 +6,10 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import resolve_parameter
 from ganger.api.url_parameters import AT_HELP, parse_moment
 from ganger.history.gaps import add_gaps_to_not_found

@@ -8,10 +8,10 @@ from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
 from ganger.api.replies import encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import find_job_for_path, find_job_in_path, parse_history_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate, visible_event
 from ganger.api.url_parameters import (

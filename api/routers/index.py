@@ -5,10 +5,10 @@ from fastapi.responses import Response
 from fastapi.routing import APIRoute, iter_route_contexts
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.clusters import get_existing_cluster
 from ganger.api.nearest_route import API_ROOT
 from ganger.api.replies import json_reply
 from ganger.api.schemas import Route, RouteIndex, openapi_responses
+from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.url_parameters import query_parameter_names
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import rfc3339_micro

@@ -8,7 +8,6 @@ from typing import Annotated, Any
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.errors import MethodNotAllowed
 from ganger.api.kubernetes.listing import (
@@ -33,6 +32,7 @@ from ganger.api.kubernetes.reading import (
 from ganger.api.kubernetes.resource import CORE_EVENTS, GROUP_EVENTS, Resource
 from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.schemas import Object, ObjectList, openapi_responses
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.kube.kinds import not_found_error
 from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io_v1, events_about_pod, recent_events

@@ -8,7 +8,6 @@ from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response, StreamingResponse
 from pydantic import Field
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.reading import parse_resource_version
@@ -22,6 +21,7 @@ from ganger.api.log_stream import (
 from ganger.api.replies import JSON, encode_log_item, encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import Entry, Head, openapi_responses
 from ganger.api.selection_query import SelectionQuery
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import parse_subject
 from ganger.api.url_parameters import TYPES_HELP, Position, check_event_types, check_not_future
 from ganger.domain.errors import Expired

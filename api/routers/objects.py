@@ -9,7 +9,6 @@ from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.bodies import SMALL_BODY_BYTES, json_size, parse_body_object, read_manifest
-from ganger.api.clusters import AnyCluster, ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import (
     LARGE_LIST_SIZE,
     PastStateRoute,
@@ -43,6 +42,7 @@ from ganger.api.kubernetes.unknown_fields import MODES, FieldValidation, parse_f
 from ganger.api.kubernetes.watch_start import watch_reply
 from ganger.api.kubernetes.writing import make_put_transform, parse_delete_options
 from ganger.api.schemas import Object, openapi_responses
+from ganger.api.served_cluster import AnyCluster, ExistingCluster, ServedCluster
 from ganger.tables.table_facts import table_needs_cluster_state
 
 DRY_RUN_HELP = "`All`: validate, and change nothing"

@@ -6,10 +6,10 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import PastStateRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import At, copy_of_state_as_of, state_as_of
 from ganger.interpreting.describing.queue_listing import QueueListing

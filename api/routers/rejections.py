@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from pydantic import Field
 
 from ganger.api.access import CLUSTER_KEY, PathRight, ResourceRight, user_access_of
-from ganger.api.clusters import ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import (
     ConcurrencyLimit,
     LimitedRoute,
@@ -19,8 +18,10 @@ from ganger.api.concurrency_limits import (
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.selection_query import SelectionQuery
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
 from ganger.api.url_parameters import check_not_future
+from ganger.audit.rejection_causes.examination import ExaminationCache
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.audit.rejections import (
@@ -140,7 +141,7 @@ def make_examiner(request: Request, served: ServedCluster, deadline: float | Non
     return WaitExaminer(
         served.cluster,
         deadline,
-        cache=served.examinations,
+        cache=served.tool_cache(ExaminationCache),
         sees=make_visibility_predicate(request.scope),
         may_ask_why=may_ask_why,
         unwanted=partial(has_disconnected, request),

@@ -6,10 +6,10 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute, has_disconnected
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import BadRequest
 from ganger.history.times.moments import MOMENT_FORMS

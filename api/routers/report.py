@@ -7,11 +7,11 @@ from fastapi.responses import Response
 from msgspec.structs import replace
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.routers.why import NamespaceFilter
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import show_own_names
 from ganger.api.url_parameters import parse_time
 from ganger.history.times.moments import MOMENT_FORMS

@@ -3,11 +3,11 @@
 from fastapi import APIRouter
 from fastapi.responses import Response
 
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.kubernetes.listing import Selection, list_objects
 from ganger.api.replies import json_reply
 from ganger.api.schemas import State, openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import At, parse_moment
 from ganger.domain.events.hash_chain import GENESIS
 from ganger.domain.kube.kinds import KINDS

@@ -6,10 +6,10 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import resolve_parameter
 from ganger.api.url_parameters import From, To, parse_optional_moment, pick_aliased_parameter
 from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline

@@ -9,11 +9,11 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import PathRight, access_policy_of, user_access_of
 from ganger.api.bodies import MEDIA_TYPES, parse_body_object
-from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import concurrency_limits_of, has_disconnected
 from ganger.api.errors import bad_value_error, pydantic_error_to_bad_request
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, openapi_responses, request_body_schema
+from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import AT_HELP, parse_moment
 from ganger.domain.errors import BadRequest
 from ganger.history.times.moments import parse_duration_us

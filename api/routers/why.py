@@ -11,11 +11,12 @@ from msgspec.structs import replace
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import user_access_of
-from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
+from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import LimitedRoute, has_disconnected, run_in_question_slot
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.shared_results import Computed, SharedQuestion
 from ganger.api.subjects import find_job_for_path, find_job_in_path, parse_path_kind, with_location_of_job
 from ganger.api.tenants.answers import make_visibility_predicate
@@ -29,10 +30,10 @@ from ganger.explaining.map_parts import NodeMap
 from ganger.history.gaps import asking_about_moment
 from ganger.history.times.moments import Moment
 from ganger.questions.named_objects import Purpose
-from ganger.whatif.remedy_simulation import TriedHelp
+from ganger.whatif.remedy_simulation import RemedySimulator, TriedHelp
 from ganger.why.answer.explanation import LEVELS, Brief, Explanation, explanation_at_level
 from ganger.why.case.case import Case
-from ganger.why.help_cache import HelpQuestion, server_search_budget
+from ganger.why.help_cache import HelpCache, HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
 from ganger.why.waiting.overview import unstarted_jobs_overview
 from ganger.why.waiting.overview_items import UnstartedJobs
@@ -128,7 +129,7 @@ def what_if_helped(
     found = parse_path_kind(kind, namespaced=True)
     question = _build_remedy_question(served, found, found.key_of(namespace, name), at)
     return json_reply(
-        served.trials.simulate_remedy(
+        served.tool_cache(RemedySimulator).simulate_remedy(
             question, change, partial(has_disconnected, request), make_visibility_predicate(request)
         )
     )
@@ -177,7 +178,8 @@ def _object_explanation_response(
         make_visibility_predicate(request),
     )
     if deadline is None and question.at is not None:
-        explanation = served.help.explain_with_remedies(question, unwanted, level, sees).explanation
+        help_cache = served.tool_cache(HelpCache)
+        explanation = help_cache.explain_with_remedies(question, unwanted, level, sees).explanation
     else:
         kind, key, at = question
         position, now = at or (None, None)

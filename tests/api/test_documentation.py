@@ -7,6 +7,7 @@ import pytest
 from jsonpointer import JsonPointer
 
 from ganger.api import schemas
+from ganger.history.log_pages import LogPage
 from support.objects.build import node, pod
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, NODES, PODS, Api
@@ -70,7 +71,7 @@ def _resolves(document: Any, reference: str) -> bool:
 @pytest.mark.parametrize(
     ("path", "described"),
     [
-        pytest.param("log", schemas.LogPage, id="LogPage"),
+        pytest.param("log", LogPage, id="LogPage"),
         pytest.param("log/1", schemas.Entry, id="Entry"),
         pytest.param("log/head", schemas.Head, id="Head"),
         pytest.param("attempts", schemas.AttemptPage, id="AttemptPage"),

@@ -20,8 +20,9 @@ from jsonschema import Draft202012Validator
 from msgspec import inspect as info
 
 from ganger.api.kubernetes.object_schemas import object_schemas
+from ganger.api.response_schemas import response_schemas
 from ganger.api.routers.whatif import WhatIfRequest
-from ganger.api.schemas import request_body_schema, response_schemas
+from ganger.api.schemas import request_body_schema
 from ganger.domain.events import PAYLOADS, VERSIONS
 from ganger.domain.events.envelope import Draft, canonical_json
 from ganger.domain.events.upcasters import encode_event_for_append

@@ -7,8 +7,9 @@ import pytest
 from pydantic.alias_generators import to_camel
 
 from ganger.api.app import create_app
+from ganger.api.response_schemas import described_schemas, mark_defaults_as_required
 from ganger.api.routers.whatif import WhatIfRequest
-from ganger.api.schemas import described_schemas, mark_defaults_as_required, request_body_schema
+from ganger.api.schemas import request_body_schema
 from ganger.cli.main import ganger as command_line
 from ganger.cli.verification import Verification
 from ganger.domain.events import PAYLOADS, VERSIONS, Added, Deleted, Updated

@@ -9,11 +9,12 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ganger.api.clusters import Clusters, ServedCluster
+from ganger.api.clusters import Clusters
 from ganger.api.kubernetes.listing import Selection, list_objects, parse_field_selector, parse_label_selector
 from ganger.api.kubernetes.resource import Resource, stored_resources
 from ganger.api.kubernetes.watch_stream import Watch, WatchBroadcaster, watch_event_lines
 from ganger.api.log_stream import LogGrowthWaiter
+from ganger.api.served_cluster import ServedCluster
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.state.conditions import with_current_condition

@@ -9,8 +9,9 @@ from fastapi.testclient import TestClient
 
 from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
-from ganger.api.clusters import Clusters, ServedCluster
+from ganger.api.clusters import Clusters
 from ganger.api.concurrency_limits import ServerConcurrencyLimits
+from ganger.api.served_cluster import ServedCluster
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cycle_worker import Worker
