@@ -46,8 +46,8 @@ from ganger.api.routers import (
 from ganger.api.suggestions import add_wrong_path_handlers
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.url_parameters import reject_unknown_parameters
-from ganger.domain.events.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
+from ganger.domain.scheduler_version import VERSION
 from ganger.worker.load_plugins import load_installed_plugin
 
 _DESCRIPTION = """

@@ -24,10 +24,10 @@ from ganger.domain.events import (
     VerdictObserved,
 )
 from ganger.domain.events.envelope import Draft, canonical_json
-from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.reducer import fold
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
 from ganger.store.log import EventLog

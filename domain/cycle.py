@@ -42,7 +42,6 @@ from ganger.domain.events import (
 )
 from ganger.domain.events.decision_events import findings_digest
 from ganger.domain.events.envelope import canonical_json
-from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
@@ -50,6 +49,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.queue.queue import Entity, LastOutcome
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.gang import UnfitMembers

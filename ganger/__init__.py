@@ -85,7 +85,7 @@ if not TYPE_CHECKING:  # else a type checker would accept any name
         if name in _PUBLIC_SUBMODULES:
             return import_module(f"ganger.{name}")
         if name == "__version__":
-            return import_module("ganger.domain.events.scheduler_version").VERSION
+            return import_module("ganger.domain.scheduler_version").VERSION
         raise AttributeError(f"module 'ganger' has no attribute {name!r}")
 
     def __dir__() -> list[str]:

@@ -9,7 +9,7 @@ A new entry names the next release, except for a migration that earlier releases
 import re
 from typing import Final, NamedTuple, Self
 
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 
 
 class Release(NamedTuple):

@@ -17,7 +17,7 @@ import msgspec
 from ganger.api.bodies import MEDIA_TYPES
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH
 from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 
 ROOT = "/openapi/v3"
 

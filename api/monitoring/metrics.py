@@ -19,8 +19,8 @@ from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events import Event, GroupAttempted, PodEvicted
-from ganger.domain.events.scheduler_version import VERSION
 from ganger.domain.queue.queue import Lane
+from ganger.domain.scheduler_version import VERSION
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.state import State

@@ -10,7 +10,7 @@ from ganger.api.errors import NotAcceptable, unknown_route_error
 from ganger.api.kubernetes import openapi
 from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
 from ganger.api.replies import JSON, json_reply
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 
 KUBERNETES_VERSION = ("1", "37")
 """The version of Kubernetes whose API this server has."""

@@ -22,8 +22,8 @@ from ganger.cli.source.flags import (
     normalize_boolean_flags,
 )
 from ganger.domain.errors import GangerError
-from ganger.domain.events.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
+from ganger.domain.scheduler_version import VERSION
 from ganger.questions.errors import format_os_error
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.tables.unsafe_characters import replace_unsafe_characters

@@ -10,7 +10,6 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.events.decision_events import PreemptionAnswer
-from ganger.domain.events.scheduler_version import has_earlier_rules
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import to_quantity
@@ -21,6 +20,7 @@ from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import CLAIM_SCORES, SCORES
 from ganger.domain.nodes.score import Scores, plugin_weight, score_nodes
 from ganger.domain.objects import POD_GROUP, Pod
+from ganger.domain.scheduler_version import has_earlier_rules
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import NodeWithVictims as Node
 from ganger.domain.scheduling.preemption import units_by_node

@@ -18,9 +18,9 @@ from ganger.domain.events import ALL_ADVICE, Advised, Event, GroupAttempted, Pay
 from ganger.domain.events.envelope import IMPORT, USER, Envelope, decode_line, encode_line
 from ganger.domain.events.envelope import SCHEDULER as SCHEDULER_ACTOR
 from ganger.domain.events.hash_chain import chained_hash
-from ganger.domain.events.scheduler_version import has_earlier_rules, is_replayed_by_default
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.reducer import fold
+from ganger.domain.scheduler_version import has_earlier_rules, is_replayed_by_default
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.read_redactor import ReadRedactor

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from threading import Thread
 from typing import Final
 
-from ganger.domain.events.scheduler_version import SCHEDULER
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.plan.load import CannotPlan
 
 _CONNECT_TIMEOUT_S: Final = 5

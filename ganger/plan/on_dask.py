@@ -23,7 +23,7 @@ _LOST_TIMEOUT_S: Final = 15
 """Seconds that the cluster may be without a worker or an answer. A nanny restarts a worker sooner."""
 _VERSION_EXPRESSION: Final = (
     "__import__('importlib.util').util.find_spec('ganger') and "
-    "__import__('ganger.domain.events.scheduler_version', fromlist=['']).SCHEDULER"
+    "__import__('ganger.domain.scheduler_version', fromlist=['']).SCHEDULER"
 )
 """Evaluated on the scheduler and the workers. It calls no function of ours, which they may lack."""
 

@@ -13,8 +13,8 @@ import zstandard
 from msgspec.structs import asdict, replace
 
 from ganger.domain.events import SchedulerConfigured
-from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.kube.times import LATEST
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.plan.goal import (
     RealAndRunWaits,
     WaitGoal,

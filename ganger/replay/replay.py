@@ -32,10 +32,10 @@ from ganger.domain.events import (
     VolumeChosen,
 )
 from ganger.domain.events.envelope import Envelope, decode_line
-from ganger.domain.events.scheduler_version import has_earlier_rules, is_replayed_by_default
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.reducer import fold
+from ganger.domain.scheduler_version import has_earlier_rules, is_replayed_by_default
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from ganger.cli.policies import read_scheduler_config
-from ganger.domain.events.scheduler_version import VERSION
 from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
+from ganger.domain.scheduler_version import VERSION
 from ganger.interpreting.admission.configuration.policy import dump_policy
 from ganger.interpreting.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.questions.manifest_files import read_job_kinds

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 from support.paths import REPO
 
 BUILD = "build --file deploy/Containerfile --tag"

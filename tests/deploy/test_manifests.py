@@ -9,7 +9,7 @@ import click
 import pytest
 
 from ganger.cli.main import ganger
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 from support.commands.deployed import (
     POSTGRESQL,
     REPO,

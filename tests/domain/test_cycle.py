@@ -2,8 +2,8 @@
 
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
-from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.kube.times import SECOND
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
 from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
 

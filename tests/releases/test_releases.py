@@ -14,7 +14,7 @@ from pkgutil import resolve_name
 import pytest
 
 from ganger.cli.main import ganger as command_line
-from ganger.domain.events.scheduler_version import SCHEDULER
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.observing.observer import Observer
 from ganger.report.cache_fold import report_cache_of

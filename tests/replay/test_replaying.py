@@ -14,9 +14,9 @@ from ganger.domain.cycle import decide
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import Envelope, canonical_json, decode_line, encode_line
 from ganger.domain.events.hash_chain import GENESIS
-from ganger.domain.events.scheduler_version import RULES, SCHEDULER
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.times import SECOND
+from ganger.domain.scheduler_version import RULES, SCHEDULER
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.replay import replay as replaying

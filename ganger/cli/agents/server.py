@@ -10,7 +10,7 @@ from pydantic import ValidationError
 
 from ganger.cli.agents.tools import Tools
 from ganger.domain.errors import GangerError
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 from ganger.questions.errors import InvalidOption
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 

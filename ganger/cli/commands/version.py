@@ -2,7 +2,7 @@
 
 import click
 
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 
 
 @click.command()

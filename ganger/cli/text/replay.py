@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from ganger.cli.console import align_columns
 from ganger.cli.source.flags import hint_command
-from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.kube.wording import count_noun
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.replay.replay import Divergence, ReplayResult
 
 _MAX_FIELDS = 20

@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide_for
-from ganger.domain.events.scheduler_version import SCHEDULER
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.filter import fits_on_node, run_filters
 from ganger.domain.objects import Pod
 from ganger.domain.queue.queue import Entity, Lane
+from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall

@@ -12,11 +12,11 @@ from ganger.advising.unread_objects import was_ever_in_log
 from ganger.domain.errors import Expired, NotFound
 from ganger.domain.events import Deleted, GroupAttempted, PodDeleted, PodEvicted
 from ganger.domain.events.envelope import decode_line
-from ganger.domain.events.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.kube.kinds import NODE, Kind, not_found_error
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import Analysis
 from ganger.explaining.detail_levels import (

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from psycopg.conninfo import conninfo_to_dict
 
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 from ganger.testing.manifests import Manifest
 from support.api_servers.real_api_server import free_port
 from support.commands.deployed import mount_certificate

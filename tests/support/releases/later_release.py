@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from ganger.domain.events import VERSIONS
-from ganger.domain.events.scheduler_version import VERSION
+from ganger.domain.scheduler_version import VERSION
 from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.store.releases import THIS_RELEASE, Release
 from ganger.store.schema_revision import REVISION
@@ -47,7 +47,7 @@ def write_later_release(folder: Path, *, migration: str, schema_needs: Release) 
     )
     upcaster = f"('NodeAdded', {NODE_ADDED - 1}): _upcast_unchanged,"
     for file, old, new in (
-        ("domain/events/scheduler_version.py", f'VERSION = "{VERSION}"', f'VERSION = "{LATER}"'),
+        ("domain/scheduler_version.py", f'VERSION = "{VERSION}"', f'VERSION = "{LATER}"'),
         ("domain/events/__init__.py", "class Event(", f"VERSIONS['NodeAdded'] = {NODE_ADDED}\nclass Event("),
         ("domain/events/upcasters.py", "Upcaster] = {", "Upcaster] = {" + upcaster),
         ("domain/state/snapshots/codec.py", f"FORMAT = {FORMAT}", f"FORMAT = {FORMAT + 1}"),

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 
-from ganger.domain.events.scheduler_version import predates_logged_holds
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -12,6 +11,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
 from ganger.domain.objects import Pod
 from ganger.domain.queue.queue import Entity
+from ganger.domain.scheduler_version import predates_logged_holds
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
