@@ -7,7 +7,7 @@ import pytest
 
 from support.paths import TESTS
 
-TOOLS = ("why", "whatif", "changes", "plan", "simulate", "schedule")
+TOOLS = ("why", "trial", "counterfactuals", "whatif", "changes", "plan", "simulate", "schedule")
 
 
 def tool_modules_after(code: str) -> list[str]:
