@@ -12,6 +12,7 @@ from starlette.types import ASGIApp, Message
 from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from benchmarks.sample_logs import filled, running, sample_log
 from benchmarks.workbench import scratch_store
+from ganger.api.access import ACCESS_KEY, UNRESTRICTED
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
 from ganger.api.served_cluster import ExistingCluster
@@ -123,6 +124,7 @@ async def _get(app: ASGIApp, path: str, query: bytes) -> bytes:
         "headers": [(b"host", b"localhost")],
         "client": None,
         "server": None,
+        ACCESS_KEY: UNRESTRICTED,  # as the guard of ganger's own application sets it
     }
 
     async def receive() -> Message:
