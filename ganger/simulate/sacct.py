@@ -9,6 +9,7 @@ for the suffixes of ReqMem.
 """
 
 import re
+import unicodedata
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -385,5 +386,7 @@ def _merge_heterogeneous_component(job: TraceJob, component: TraceJob) -> TraceJ
 
 @lru_cache(maxsize=1024)
 def to_dns_label(text: str) -> str:
-    """`text` as the name of a namespace: `ML_Speech.2` becomes `ml-speech-2`."""
-    return "-".join(re.findall("[a-z0-9]+", text.lower()))[:63].rstrip("-")
+    """`text` as the name of a namespace: `ML_Speech.2` becomes `ml-speech-2`, and `Équipe` `equipe`."""
+    parts = unicodedata.normalize("NFD", text.lower())
+    without_accents = "".join(each for each in parts if not unicodedata.combining(each))
+    return "-".join(re.findall("[a-z0-9]+", without_accents))[:63].rstrip("-")

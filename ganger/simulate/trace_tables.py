@@ -2,6 +2,7 @@
 
 import csv
 import re
+import unicodedata
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -43,7 +44,9 @@ class TraceRow:
     """A row of a trace table, with field parsers that return None for an empty or missing field."""
 
     def __init__(self, table: "TraceTable", line: int, fields: Mapping[str, str]) -> None:
-        self._table, self.line, self.fields = table, line, fields
+        self._table, self.line = table, line
+        # An accent can be a part of its letter or a character of its own, and both spell the same name.
+        self.fields = {column: unicodedata.normalize("NFC", text) for column, text in fields.items()}
 
     @property
     def file_and_line(self) -> str:

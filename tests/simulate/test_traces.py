@@ -1,6 +1,7 @@
 """Traces: CSV files become manifests that admission takes, and a wrong field is named."""
 
 import re
+import unicodedata
 from pathlib import Path
 
 import pytest
@@ -224,6 +225,14 @@ def test_ambiguous_number_or_duplicate_column_is_rejected(
 ) -> None:
     with pytest.raises(BadTrace, match=complaint):
         read_trace(write_trace(tmp_path, nodes, node=node))
+
+
+def test_composed_and_decomposed_accents_spell_the_same_name(tmp_path: Path) -> None:
+    teams = [unicodedata.normalize(form, "Équipe médicale") for form in ("NFC", "NFD")]
+    rows = (f"j{at},{at},1,1,1,,,,,,{team}" for at, team in enumerate(teams))
+    trace = read_trace(write_trace(tmp_path, jobs=f"{JOBS},namespace", job="\n".join(rows)))
+    assert [job.namespace for job in trace.jobs] == ["equipe-medicale"] * 2
+    assert trace.notes == ()
 
 
 def test_team_names_become_namespaces_and_a_note_names_those_that_merge(tmp_path: Path) -> None:
