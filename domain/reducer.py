@@ -5,7 +5,8 @@ is in use on each node, the queue. To derive all of that again after each event 
 the cluster is. So each function here changes only what its event concerns, and leaves the State as if all of
 it had been derived again.
 
-This works because every change of a Pod takes the same steps, in this order:
+This works because a change of a Pod takes these steps, in this order. `_apply_pod_change` has all four, and
+other handlers leave out those that their event does not need:
 
 1. `store_incomplete_condition`: store the condition "incomplete tree" if the Pod has it. It follows from the
    State and the time, so it is stored only when a change is about to end it.
@@ -19,7 +20,7 @@ node (`_apply_pod_status_report`) and a binding (`State.bind`, `update_entity_af
 them with the long way.
 
 This module has `fold`, the handlers of Pods, nodes and groups, and at its end the table `REDUCERS`. The other
-events have their handlers in `handlers/`.
+events have their handlers in `handlers/`, and those of the policy `gpu` in `state/gpu/fold.py`.
 
 Nothing is decided here. An event says what was decided, and the reducer records what follows from that by
 rule. It reads no clock: `at` is the time of the event. An event that cannot have happened raises CorruptLog;

@@ -1,8 +1,8 @@
 """The steps by which a handler adds, changes, binds or deletes a Pod.
 
 The State counts each Pod: in its group, on its node, and in the indexes of claims. `State.remove_pod` takes
-out exactly what `State.add_pod` has put in, but only if no field of the Pod has changed in between. So
-handlers call neither, and change a Pod in a `PodChange`.
+out exactly what `State.add_pod` has put in, but only if the fields by which it counts have not changed in
+between. So handlers call neither, and change these fields in a `PodChange`.
 """
 
 from collections.abc import Iterable
