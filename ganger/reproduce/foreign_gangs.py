@@ -12,7 +12,7 @@ from ganger.domain.objects import COMPOSITE, Group
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.workloads.gang_systems.coscheduling import Coscheduling
-from ganger.interpreting.workloads.gang_systems.groups import OBJECT_NAME
+from ganger.interpreting.workloads.gang_systems.groups import MIN_RESOURCES, OBJECT_NAME
 from ganger.interpreting.workloads.gang_systems.kai import Kai
 from ganger.interpreting.workloads.gang_systems.kueue import Kueue
 from ganger.interpreting.workloads.gang_systems.volcano import Volcano
@@ -36,11 +36,14 @@ def restore_foreign_gang(
     system = annotations[SYSTEM_ANNOTATION]
     name = annotations.get(OBJECT_NAME, group.name)
     if system == Coscheduling.system:
+        spec = {"minMember": group.min_count}
+        if MIN_RESOURCES in manifest["spec"]:
+            spec["minResources"] = manifest["spec"][MIN_RESOURCES]
         return {
             "apiVersion": "scheduling.x-k8s.io/v1alpha1",
             "kind": "PodGroup",
             "metadata": manifest["metadata"] | {"name": name},
-            "spec": {"minMember": group.min_count},
+            "spec": spec,
         }
     if system not in _READ_KINDS or group.parent is not None:
         return None

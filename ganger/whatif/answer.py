@@ -1,5 +1,7 @@
 """The answer of `whatif`, as its JSON has it."""
 
+from collections.abc import Mapping
+
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
@@ -28,6 +30,8 @@ class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
     """The kinds that were not read, and whose objects may refuse it."""
     said: tuple[str, ...] = ()
     """The reasons of its scheduler that ganger does not find even without the change."""
+    rule: str | UnsetType = UNSET
+    """The rule of its scheduler that the simulation has not kept, in words. Left out if there is none."""
 
 
 class MovedPod(WhatIfPart, frozen=True, kw_only=True):
@@ -127,6 +131,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
 def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
     """Return `result` with "cannot tell" for starts that depend on unread Pods or a cut-short run."""
     jobs = (job if result.complete else job.with_deadline_exceeded() for job in result.submitted)
+    rules = {each.entity: each.rule for each in result.not_judged if each.rule is not UNSET}
+    jobs = (_with_broken_rule(job, rules) for job in jobs)
     unread = "it fits, but no Pods of other namespaces were read, so the free capacity is not known"
     return replace(
         result,
@@ -135,3 +141,9 @@ def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
             for job in jobs
         ),
     )
+
+
+def _with_broken_rule(job: SubmittedJob, rules: Mapping[str, str]) -> SubmittedJob:
+    """Return `job` with "cannot tell" if it starts only against one of `rules`, which are by entity."""
+    rule = next((rules[name] for name in rules if name == job.root_group or name in job.names), "")
+    return replace(job, starts=None, not_judged=rule) if job.starts and rule else job

@@ -1,6 +1,5 @@
 """Applies a PodGroup of Volcano, KAI or scheduler-plugins to a fork, and says what was not checked."""
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
@@ -15,7 +14,9 @@ from ganger.interpreting.workloads.gang_systems.volcano import filter_pod_reques
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name
 from ganger.interpreting.workloads.jobs.unchecked_fields import unchecked_paths_of_pod_group
+from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.trial.as_observed import observed_events_for
+from ganger.trial.min_resources import total_requests
 from ganger.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -49,12 +50,14 @@ def apply_pod_group(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcom
 
 
 def unchecked_paths_of_applied_group(state: State, applied: RequestOutcome) -> Iterator[str]:
-    """Yield a PodGroup's unknown fields, and the `minResources` for which its bound Pods prove no room."""
+    """Yield a PodGroup's unknown fields, and Volcano's `minResources` for which its Pods prove no room."""
     yield from unchecked_paths_of_pod_group(applied.kind.qualified_name, (applied.object or {}).get("spec"))
+    if applied.kind.qualified_name != VOLCANO_POD_GROUP.name:
+        return
     group = state.groups.get(applied.key) or state.composites.get(applied.key)
     if group is None or not (pods := state.bound_pods_below(group.kind, group.key)):
         return
-    placed = sum((Counter(dict(pod.spec.shape.requests)) for pod in pods), Counter[str]())
+    placed = total_requests(pods)
     try:
         written = ManifestSection(applied.object or {}).at("spec", "minResources").fields
         least = parse_amounts(filter_pod_requests(written))

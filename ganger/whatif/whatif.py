@@ -48,6 +48,7 @@ from ganger.whatif.forking.forks import (
     save_fork,
 )
 from ganger.whatif.forking.outcomes import OutcomeTracker
+from ganger.whatif.forking.scheduler_rules import confine_pods_to_node_pools
 from ganger.whatif.gangs_below_minimum import (
     count_succeeded_members,
     gangs_dropped_below_minimum,
@@ -132,10 +133,12 @@ def whatif(
     of_nodes, daemons = nodes.apply_to_cluster(changed.cluster)
     outcomes += of_nodes
     refusals = NamespaceRefusals(without, changed, _namespaces_of(outcomes, unknown))
+    confine_pods_to_node_pools(forks, nodes.drain)  # before the drain copies its Pods
     drain = Drain(changed, without.state, set(nodes.drain))
     submissions, released, kueue = _simulate_controllers(
         forks, outcomes, dry_run, pod_dry_run, is_past_deadline
     )
+    confine_pods_to_node_pools([changed], ())
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
     is_configured = any(outcome.kind is CONFIGURATION for outcome in outcomes)
@@ -310,6 +313,8 @@ def _uncertain_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
             yield UnjudgedStart(entity=entity, unread=unread)
         elif said := changed.unmodelled_reasons_for(entity):
             yield UnjudgedStart(entity=entity, unread=(), said=said)
+        elif rule := changed.broken_rule_for(entity):
+            yield UnjudgedStart(entity=entity, unread=(), rule=rule)
 
 
 def strip_version_fields(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:

@@ -203,8 +203,6 @@ COSCHEDULING = "scheduling.x-k8s.io/v1alpha1"
         ("scheduling.k8s.io/v1", GANG, ""),
         ("scheduling.k8s.io/v1", GANG | {"schedulingConstraint": {}}, "schedulingConstraint"),
         (COSCHEDULING, {"minResources": {"nvidia.com/gpu": 2}}, ""),
-        (COSCHEDULING, {"minResources": {"nvidia.com/gpu": 99}}, "minResources[nvidia.com/gpu]"),
-        (COSCHEDULING, {"minResources": {"cpu": "many"}}, "minResources"),
         (COSCHEDULING, {"minMembers": 3}, "minMembers"),
     ],
 )

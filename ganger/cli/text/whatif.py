@@ -252,6 +252,9 @@ def _unknown_outcome_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
         reasons = join_truncated(dict.fromkeys(reason for each in refused for reason in each.said))
         says = f"says: {reasons}" if quoting else "has reasons that ganger does not find"
         yield f"Cannot tell whether {entities} would start. The scheduler {says}"
+    for rule in dict.fromkeys(each.rule for each in result.not_judged if each.rule):
+        entities = join_truncated(each.entity for each in result.not_judged if each.rule == rule)
+        yield f"Cannot tell whether {entities} would start: {rule}"
     if unread := [each for each in result.not_judged if each.unread]:
         entities = join_truncated(each.entity for each in unread)
         kinds = (kind_named(name) for each in unread for name in each.unread)

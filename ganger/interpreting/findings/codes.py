@@ -171,6 +171,7 @@ class Code:
     SCHEDULING_HELD_BY_TERMINATING: Final = "scheduling.heldByTerminating"
     SCHEDULING_MEMBER_STUCK: Final = _declare("scheduling.memberStuck", Trait.NOT_LIFTED_BY_ROOM)
     SCHEDULING_MEMBERS: Final = _declare("scheduling.members", Trait.RESTS_ON_ABSENT_PODS)
+    SCHEDULING_MIN_RESOURCES: Final = "scheduling.minResources"
     SCHEDULING_MINIMUM: Final = _declare("scheduling.minimum", Trait.GATE, Trait.RESTS_ON_ABSENT_PODS)
     SCHEDULING_MISSING_CLAIM: Final = "scheduling.missingClaim"
     SCHEDULING_MISSING_GROUP: Final = _declare("scheduling.missingGroup", Trait.GATE)
@@ -183,6 +184,7 @@ class Code:
     SCHEDULING_NODE_COMING: Final = _declare(
         "scheduling.nodeComing", Trait.OF_AUTOSCALER, Trait.ONLY_DELAYS, Trait.ROOM_IS_COMING
     )
+    SCHEDULING_NODE_POOL: Final = "scheduling.nodePool"
     SCHEDULING_NODES_CHOSEN: Final = "scheduling.nodesChosen"
     SCHEDULING_NOT_JUDGED: Final = "scheduling.notJudged"
     SCHEDULING_PLUGIN: Final = "scheduling.plugin"

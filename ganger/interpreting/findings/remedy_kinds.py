@@ -97,6 +97,7 @@ class Fix:
     DELETE_POLICY: Final = RemedyKind("deletePolicy", Harm.LIFTS_POLICY)
     DROP_CONSTRAINT: Final = RemedyKind("dropConstraint", Harm.RECREATES)
     DROP_GROUPS: Final = RemedyKind("lowerMinimum", Harm.FEWER_GROUPS)
+    DROP_MIN_RESOURCES: Final = RemedyKind("dropMinResources", Harm.GIVES_UP)
     DROP_ROLES: Final = RemedyKind("lowerMinimum", Harm.FEWER_ROLES)
     DROP_PLACEMENT: Final = RemedyKind("dropConstraint", Harm.GIVES_UP)
     DROP_REQUEST: Final = RemedyKind("dropRequest", Harm.OTHER_REQUESTS)

@@ -120,7 +120,7 @@ _WORDS = re.compile("[A-Za-z]+( and [a-z]+)*")
 _MAPS_OF_TEXTS = frozenset({"annotations", "labels", "matchLabels", "nodeSelector"})
 _MAPS_BY_NAME = frozenset({"disruptedPods"})
 _MAPS_OF_AMOUNTS = frozenset(
-    {"allocatable", "allocatedResources", "capacity", "limits", "overhead", "requests"}
+    {"allocatable", "allocatedResources", "capacity", "limits", "minResources", "overhead", "requests"}
 )
 _KEYS = frozenset({"key", "provisioner", "topologyKey"})
 _LISTS_OF_KEYS = frozenset({"finalizers", "matchLabelKeys", "mismatchLabelKeys"})

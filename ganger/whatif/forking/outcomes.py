@@ -1,7 +1,7 @@
 """Tracks the starts, evictions and verdicts of groups and single Pods in a fork."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -28,9 +28,10 @@ from ganger.interpreting.describing.figures import VerdictKind
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.scheduler_rules import find_broken_rules
 
 CANNOT_TELL = "CannotTell"
-"""The verdict for Pods that got nodes in a fork although their volumes or devices were not read."""
+"""The verdict for Pods that got nodes in a fork although their own scheduler may refuse them."""
 
 
 class WhatIfPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -95,6 +96,7 @@ class OutcomeTracker:
         self._evicted = defaultdict[str, list[Victim]](list)
         self._touched: set[str] = set()
         self._unexplained = dict(_unmodelled_refusal_reasons(fork.state))
+        self._broken_rules: dict[str, str] = {}
         assumed = (pod for pod in fork.state.pods.values() if pod.assumed is not None)
         for life in self._lives_of([*_pending_pods(fork.state), *assumed]):
             self._file_under_entity(life)
@@ -121,8 +123,9 @@ class OutcomeTracker:
         started = min((life.bound for life in lives if life.bound is not None), default=None)
         began = max(min((life.created for life in lives), default=0), self._waits_from)
         unread = self.unread_kinds_for(entity)
+        is_in_doubt = unread or self.unmodelled_reasons_for(entity) or self.broken_rule_for(entity)
         return EntityOutcome(
-            verdict=CANNOT_TELL if unread or self.unmodelled_reasons_for(entity) else str(verdict),
+            verdict=CANNOT_TELL if is_in_doubt else str(verdict),
             pods=len(pods),
             bound=len(bound),
             started=None if started is None else rfc3339_micro(started),
@@ -145,12 +148,17 @@ class OutcomeTracker:
         """Return the real scheduler's refusal reasons that ganger lacks, if the fork bound the Pods."""
         return self._unexplained.get(entity, ()) if self._new_nodes_of(entity) else ()
 
+    def broken_rule_for(self, entity: str) -> str:
+        """Return the rule of their own scheduler against which the fork has placed these Pods, or ""."""
+        return self._broken_rules.get(entity, "")
+
     def _new_nodes_of(self, entity: str) -> dict[str, str]:
         """Return the node of each Pod that the fork has bound and not evicted."""
         lives = self._waiting[entity].values()
         return {life.key: life.node for life in lives if life.bound is not None and not life.is_victim}
 
-    def _record_events(self, state: State, events: Iterable[Event]) -> None:
+    def _record_events(self, state: State, events: Sequence[Event]) -> None:
+        self._broken_rules |= find_broken_rules(self._fork, state, (event.payload for event in events))
         for event in events:
             if (life := self._lives.apply(event)) is not None:
                 self._file_under_entity(life)

@@ -190,7 +190,23 @@ class SchedulerReports:
     @cached_property
     def unmodelled_refusal_reasons(self) -> tuple[str, ...]:
         """Return the scheduler's reasons for the refusal that ganger does not model."""
-        return unmodelled_reasons_for_pods(self.state, self.unit.pods, self.messages)
+        reasons = unmodelled_reasons_for_pods(self.state, self.unit.pods, self.messages)
+        if not reasons or self.gang_system is None:
+            return reasons
+        from ganger.interpreting.workloads.gang_systems.coscheduling import RESOURCE_GAP
+
+        others = tuple(each for each in reasons if RESOURCE_GAP not in each)
+        return others if others != reasons and self._can_judge_min_resources() else reasons
+
+    def _can_judge_min_resources(self) -> bool:
+        """Whether ganger finds a gap, too, or has the field on a copy. An older log lacks the field."""
+        from ganger.trial.min_resources import find_resource_gaps, min_resources_of
+
+        group, refusal = self.group, self.refusal
+        if not self.unit.is_fork:
+            return bool(find_resource_gaps(self._manifests, self.state, group))
+        is_changed_since = group is not None and refusal is not None and group.manifest > refusal.position
+        return is_changed_since or bool(min_resources_of(self._manifests, group))
 
     @cached_property
     def resources_left_to_extender(self) -> tuple[str, ...]:

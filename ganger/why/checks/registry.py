@@ -74,6 +74,8 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "not_tried.NotAttemptedCheck",
         "evictions.PausedOrFutilePreemptionCheck",
         "reserved_for_others.ReservedForOthersCheck",
+        "min_resources.MinResourcesCheck",
+        "kai_node_pool.KaiNodePoolCheck",
         "no_room.PodsDoNotFitCheck",
         "faulty_nodes.AvoidedNodesCheck",
         "terminating_pods.OwnPodsStuckTerminatingCheck",

@@ -15,6 +15,7 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import stored_workload_manifest
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.scheduling.scheduler_rules import has_scheduler_rules, scheduler_rule_findings
 
 if TYPE_CHECKING:
     from ganger.trial.job_submission import CreatedObjects
@@ -33,13 +34,17 @@ class CheckedObjects(NamedTuple):
 
 
 def check_created_objects(case: Case, created: "CreatedObjects") -> CheckedObjects:
-    """Return the events that a fork may schedule; none if Volcano or KAI would block the job."""
+    """Return the events that a fork may schedule; none if the job's own scheduler would block it."""
     findings: list[Finding] = []
     for events in created.steps if created.has_gang_queue else ():
         after = _case_after(case, events)
         findings = [each for each in findings_of(after) if _may_block_queue_or_scheduling(each)]
         if any(each.needs_change for each in findings):
             return CheckedObjects((), created.doubt, findings, after)
+    if not created.has_gang_queue and has_scheduler_rules(case):
+        after = _case_after(case, created.steps[-1])
+        if refusals := [each for each in scheduler_rule_findings(after) if each.needs_change]:
+            return CheckedObjects((), created.doubt, refusals, after)
     return CheckedObjects(created.steps[-1], created.doubt, findings)
 
 

@@ -18,6 +18,7 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.case.planned_pods import is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.scheduling.scheduler_rules import has_scheduler_rules, scheduler_rule_findings
 from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left, prospect_of
 
 _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
@@ -72,11 +73,18 @@ def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy:
     unit = case.unit
     if not remedy.edits and not remedy.evicts:
         return remedy
+    if remedy.evicts and has_scheduler_rules(case) and (edited := case.after_edits(remedy.edits)):
+        refusals = (
+            each for each in scheduler_rule_findings(edited) if each.code == Code.SCHEDULING_MIN_RESOURCES
+        )
+        if refusal := next(refusals, None):
+            return with_test_result(remedy, [refusal])  # Coscheduling does not preempt then
     if remedy.evicts and unit is not None and (system := unit.reported.gang_system) and system.schedules:
         return remedy  # whether it preempts is in its configuration, which is not read
     others = [each for each in findings if each.stage is not Stage.SCHEDULING]
     needs_checks = is_asked_about_whole_job(case) or sum(each.needs_change for each in findings) > 1
     needs_checks |= unit is not None and unit.dry_run.has_unmodelled_fields
+    needs_checks |= has_scheduler_rules(case)
     after = case.after_edits(remedy.edits) if needs_checks else None
     if after is None:
         return replace(with_test_result(remedy, others), remains=(), remaining_code=None)

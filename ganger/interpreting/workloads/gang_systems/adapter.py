@@ -55,7 +55,7 @@ class ForeignGang(NamedTuple):
     together. `not_judged` lists its placement constraints that ganger does not evaluate.
     `unplaceable` is a field that requires a topology, but names no node label. `is_inferred` is true if the
     object exists only for quota, and no user asked for a gang. `task_minimums` has the Pods of each task that
-    belong to the minimum.
+    belong to the minimum. `min_resources` must be free on all nodes together before its Pods are tried.
     """
 
     minimum: int | None
@@ -71,6 +71,7 @@ class ForeignGang(NamedTuple):
     is_inferred: bool = False
     preference: TopologyDomainRequest | None = None
     task_minimums: Mapping[str, int] = {}
+    min_resources: Mapping[str, str] = {}
 
 
 def gang_size_annotation(pod: TrimmedPod, annotation: str) -> int | None:

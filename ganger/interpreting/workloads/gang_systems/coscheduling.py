@@ -1,16 +1,27 @@
 """The plugin Coscheduling of scheduler-plugins, which Kubeflow Trainer uses, too."""
 
 import re
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
+from ganger.domain.kube.quantities import canonical_quantity
 from ganger.interpreting.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter
-from ganger.interpreting.workloads.trimming.trimmed_objects import Trimmed, TrimmedMetadata, TrimmedPod
+from ganger.interpreting.workloads.trimming.trimmed_objects import (
+    Quantity,
+    Trimmed,
+    TrimmedMetadata,
+    TrimmedPod,
+)
+
+POD_GROUP_LABEL: Final = "scheduling.x-k8s.io/pod-group"
+RESOURCE_GAP: Final = "resource gap"
+"""The words with which Coscheduling refuses a Pod for the `minResources` of its PodGroup."""
 
 
 class _CoschedulingSpec(Trimmed):
     min_member: int = 1
+    min_resources: dict[str, Quantity] = msgspec.field(default_factory=dict)
 
 
 class _CoschedulingPodGroup(Trimmed):
@@ -31,7 +42,9 @@ class Coscheduling(GangSystemAdapter):
     vague = re.compile(r"\d (optimistic rejection in PostFilter|rejection in Unreserve)\b")
 
     def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
-        return ForeignGang(msgspec.convert(body, _CoschedulingPodGroup).spec.min_member)
+        spec = msgspec.convert(body, _CoschedulingPodGroup).spec
+        amounts = {name: canonical_quantity(str(amount)) for name, amount in spec.min_resources.items()}
+        return ForeignGang(spec.min_member, min_resources=amounts)
 
     def gang_name_of(self, pod: TrimmedPod) -> str | None:
-        return (pod.metadata.labels or {}).get("scheduling.x-k8s.io/pod-group")
+        return (pod.metadata.labels or {}).get(POD_GROUP_LABEL)

@@ -22,6 +22,9 @@ OBJECT_NAME: Final = "ganger.dev/object-name"
 ORIGINAL: Final = "ganger.dev/original"
 """Annotation: the object that a gang of another system is there, as JSON, if the log stores all."""
 
+MIN_RESOURCES: Final = "minResources"
+"""The field of a group's spec that has Coscheduling's field of that name. No State or cycle reads it."""
+
 
 class TranslatedGroup(NamedTuple):
     """A native PodGroup or CompositePodGroup that stands in the log for a gang of another system."""
@@ -59,6 +62,8 @@ def to_native_groups(
             spec["podSets"] = [msgspec.to_builtins(each._asdict()) for each in gang.pod_sets]
         if gang.requests and part is root:
             spec["requests"] = gang.requests
+        if gang.min_resources and part is root:
+            spec[MIN_RESOURCES] = gang.min_resources
         if gang.not_judged and part is root:
             spec["notJudged"] = list(gang.not_judged)
         if gang.task_minimums and part is root:

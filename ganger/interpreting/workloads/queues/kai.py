@@ -82,7 +82,7 @@ class KaiQueueReader(GangQueueReader):
                 parse_amounts(allocated),
                 _gpu_quota_of_devices({name: to_milli(each) for name, each in allocated.items()}),
             ),
-            pool=_node_pool_of(manifest),
+            pool=node_pool_of(manifest),
             weights={name: _parse_weight(name, each.over_quota_weight) for name, each in bounds.items()},
             priority=queue.spec.priority,
             created=manifest["metadata"].get("creationTimestamp") or "",
@@ -107,7 +107,7 @@ class KaiQueueReader(GangQueueReader):
         return gang._replace(
             priority=priority,
             preemptible=preemptible,
-            pool=_node_pool_of(manifest),
+            pool=node_pool_of(manifest),
             started=_parse_time_or_zero(notes.get(KAI_LAST_START)),
             delayed_until=waits_since + delay // 1000 if delay > 0 else 0,
         )
@@ -175,8 +175,12 @@ def _gpu_quota_of_devices(amounts: ByResource) -> int:
     return sum(amounts.get(name, 0) for name in GPUS) + sum(slices)
 
 
-def _node_pool_of(manifest: Mapping[str, Any]) -> str:
+def node_pool_of(manifest: Mapping[str, Any]) -> str:
     return str((manifest["metadata"].get("labels") or {}).get(NODE_POOL, ""))
+
+
+def describe_pool_label(pool: str) -> str:
+    return f"the label {NODE_POOL}={pool}" if pool else f"no label {NODE_POOL}"
 
 
 def _nonzero_queue_amounts(amounts: ByResource, gpu: int) -> dict[str, int]:

@@ -33,12 +33,13 @@ from ganger.interpreting.workloads.queues.kai import (
     KAI_QUEUES,
     NO_PAST_USE,
     NO_QUEUE,
-    NODE_POOL,
+    describe_pool_label,
     to_spec_units,
 )
 from ganger.interpreting.workloads.queues.kai_shares import fair_shares_in
 from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_QUEUE
 from ganger.interpreting.workloads.trimming.trimmed_objects import KAI_MINIMUM
+from ganger.trial.kai_node_pools import pools_of_nodes
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.message_causes import names_cause
@@ -67,7 +68,8 @@ class KaiQueueCheck(GangQueueCheck):
 
     def findings_for_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         refusal = case.unit and case.unit.reported.last_refusal
-        if refusal and NO_QUEUE in refusal.words.reason:  # without shards, the label means nothing
+        misses_queue = refusal and NO_QUEUE in refusal.words.reason
+        if misses_queue or any(pools_of_nodes(case.state)):  # without shards, the label means nothing
             yield from self._node_pool_mismatch_findings(tree, gang)
         yield from self.non_leaf_queue_findings(tree, gang)
         if overruns := exceeded_kai_limits(tree, gang):
@@ -100,13 +102,13 @@ class KaiQueueCheck(GangQueueCheck):
         other = next((each for each in tree.path_to_root(gang.queue) if each.pool != gang.pool), None)
         if other is not None:
             has = (
-                f" has {_describe_pool_label(other.pool)}, "
-                f"and the PodGroup has {_describe_pool_label(gang.pool)}"
+                f" has {describe_pool_label(other.pool)}, "
+                f"and the PodGroup has {describe_pool_label(gang.pool)}"
             )
             why = (queue_ref(other.name), f"{has}; a shard of KAI sees only the queues of its own pool")
             if other.name == gang.queue:
                 yield self.unusable_queue_finding(
-                    why, (f"submit it again, with {_describe_pool_label(other.pool)} on its Pods",)
+                    why, (f"submit it again, with {describe_pool_label(other.pool)} on its Pods",)
                 )
             else:
                 yield self.unusable_queue_finding(
@@ -129,10 +131,6 @@ class KaiQueueCheck(GangQueueCheck):
         if over.rule == QUOTA:
             how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"
             yield Remedy(kind=Fix.MAKE_PREEMPTIBLE, phrase=(f"make it preemptible: {how}",))
-
-
-def _describe_pool_label(pool: str) -> str:
-    return f"the label {NODE_POOL}={pool}" if pool else f"no label {NODE_POOL}"
 
 
 # Why KAI evicts nothing for a gang that has no room, and the changes after which it would.

@@ -31,6 +31,7 @@ from ganger.why.checks.common.program_logs import (
 )
 from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
 from ganger.why.checks.scheduling.daemon_set_pods import daemon_pods_in_the_way
+from ganger.why.checks.scheduling.scheduler_rules import scheduler_rule_findings
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 
 
@@ -68,7 +69,8 @@ class FitsOrCannotTellCheck(Check):
             has_rule_of_ganger = unit.reported.mentions_ganger_only_rule or case.cached(
                 daemon_pods_in_the_way
             )
-            if not (is_untried or has_rule_of_ganger or is_blocked_by_gang_queue(case)):
+            has_other_cause = is_blocked_by_gang_queue(case) or scheduler_rule_findings(case)
+            if not (is_untried or has_rule_of_ganger or has_other_cause):
                 yield _fits_but_unbound_finding(case, unit)
         elif (
             unit.scheduling_state is SchedulingState.UNKNOWN and unit.dry_run.unread_input_reason is not None

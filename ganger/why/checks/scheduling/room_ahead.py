@@ -28,6 +28,7 @@ from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
+from ganger.why.checks.scheduling.scheduler_rules import scheduler_rule_findings
 from ganger.why.checks.scheduling.unplaced_pods import with_cause_of_refusal
 
 if TYPE_CHECKING:
@@ -78,7 +79,7 @@ class FitOnceAdmittedCheck(Check):
         for found in self._compute_fit_findings(case):
             if found.status is Effect.CLEARED and lacks_other_namespaces(case.state, for_certain=True):
                 yield _cannot_tell_finding(unmodelled_factors_clause([UNREAD_PODS]), (UNREAD_PODS,))
-            else:
+            elif found.status is not Effect.CLEARED or not scheduler_rule_findings(case):
                 yield found
 
     def _compute_fit_findings(self, case: Case) -> Iterator[Finding]:
