@@ -4,11 +4,13 @@ Pods are confined to their node pool beforehand. For `minResources`, and for Pod
 decisions are checked afterwards: if one breaks a rule, ganger cannot tell what happens to these Pods.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
-from ganger.domain.events import Payload, PodAssumed, PodBound, PodEvicted
+from ganger.advising.scheduler_verdicts import find_scheduler_refusal
+from ganger.domain.events import Payload, PodAssumed, PodBound, PodEvicted, VerdictObserved
 from ganger.domain.events.envelope import USER
-from ganger.domain.objects import POD_GROUP, Group
+from ganger.domain.objects import POD_GROUP, Group, Pod
+from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.state.state import State
 from ganger.trial.kai_node_pools import is_placed_by_kai, pool_confinement_events, pool_of_node, pool_of_pod
 from ganger.trial.min_resources import find_resource_gaps
@@ -23,7 +25,22 @@ def confine_pods_to_node_pools(forks: Iterable[Fork], drained: Collection[str]) 
         pods = (pod for pod in state.pods.values() if pod.node is None or pod.node in drained)
         active = sorted((pod for pod in pods if not pod.terminal), key=lambda pod: pod.key)
         if events := list(pool_confinement_events(Trial(fork.cluster, state, 0), state, active)):
-            fork.cluster.append(events, actor=USER)
+            refusals = list(_standing_refusals(fork, (state.pods[each.key] for each in events)))
+            fork.cluster.append([*events, *refusals], actor=USER)
+
+
+def _standing_refusals(fork: Fork, pods: Iterable[Pod]) -> Iterator[VerdictObserved]:
+    """Yield the refusals after which nothing has changed. Without them, the update would cause a retry."""
+    state, seen = fork.state, set[str]()
+    for pod in pods:
+        entity = state.entity_of(pod) if pod.node is None else None
+        if entity is None or entity.name in seen:
+            continue
+        seen.add(entity.name)
+        is_settled = entity.verdict is LastOutcome.REJECTED and not state.queue.is_woken(entity)
+        record = pod if entity.is_pod else state.group_of(entity.name)
+        if is_settled and record and (refusal := find_scheduler_refusal(fork.cluster, state, record)):
+            yield refusal.words
 
 
 def find_broken_rules(fork: Fork, state: State, payloads: Iterable[Payload]) -> dict[str, str]:

@@ -96,6 +96,17 @@ def test_min_resources_that_is_no_quantity_is_refused():
         whatif_submit(cluster, written)
 
 
+def test_start_is_unknown_if_an_earlier_job_takes_what_min_resources_needs(whatif):
+    cluster, (group, job) = split(saved("min-resources"), "fold")
+    group["spec"]["minResources"] = {"memory": "140Gi"}
+    other = kai_job(1, name="other")
+    other["spec"]["template"] = {"spec": deepcopy(job["spec"]["template"]["spec"])}
+    other["spec"]["template"]["spec"]["priorityClassName"] = "high"
+    other["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"memory": "30Gi"}}
+    found = whatif(cluster, written=[other, group, job])
+    assert {each["name"]: each["starts"] for each in found["submitted"]} == {"other": True, "fold": None}
+
+
 def test_job_without_pods_is_not_told_that_there_is_room():
     objects = [each for each in saved("min-resources") if not each["metadata"]["name"].startswith("fold-")]
     find(objects, "Job", "fold")["spec"]["suspend"] = True
@@ -209,6 +220,7 @@ def test_node_pool_is_the_cause_and_another_pool_is_tested():
 
 def test_nodes_of_another_pool_are_no_tested_remedy():
     told = answer([*pooled_cluster("blue", "blue"), *kai_gang(6)], "PodGroup/lab/tune", forks=20)
+    assert codes(told)[0] == (NODE_POOL, "blocks")
     assert not proved(told)
 
 
@@ -217,6 +229,14 @@ def test_existing_gang_starts_in_whatif_once_a_node_joins_its_pool(whatif):
     found = whatif([*pooled_cluster("blue", "blue"), *kai_gang(2)], written=[node])
     (gang,) = found["differences"]
     assert (gang["without"]["bound"], set(gang["with"]["nodes"].values())) == (0, {"gpu-2"})
+
+
+def test_node_pools_do_not_make_whatif_retry_a_refused_gang(whatif):
+    group, *pods = kai_gang(2)
+    refusal = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "over quota"}
+    for pod in pods:
+        pod["status"] = {"phase": "Pending", "conditions": [refusal]}
+    assert not whatif([*pooled_cluster("blue", ""), group, *pods], "--cordon", "gpu-2")["differences"]
 
 
 def test_drained_pods_do_not_move_to_another_pool(whatif):

@@ -6,7 +6,7 @@ from typing import Final
 
 from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.wording import first_few
-from ganger.domain.objects import Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.state import State
@@ -29,15 +29,16 @@ from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.gang_queues import queue_ref
+from ganger.why.checks.queue.kai import KaiQueueCheck
 
 _DEFAULT_SHARD: Final = f"{KAI_SCHEDULER}-default-"
 """KAI's operator names the Deployment of a scheduler after its SchedulingShard."""
 
 
 class KaiNodePoolCheck(Check):
-    """The Pods would fit, but not on the nodes of their KAI node pool. A shard of KAI uses only the nodes
-    that have the same `kai.scheduler/node-pool` label as the PodGroup. A PodGroup without that label gets
-    only the nodes without it. See docs/reference/other-schedulers.md#the-node-pools-of-kai.
+    """The Pods lack capacity in their KAI node pool, while other nodes have some. A shard of KAI uses only
+    the nodes that have the same `kai.scheduler/node-pool` label as the PodGroup. A PodGroup without that
+    label gets only the nodes without it. See docs/reference/other-schedulers.md#the-node-pools-of-kai.
     """
 
     codes = (Code.SCHEDULING_NODE_POOL,)
@@ -97,14 +98,26 @@ def _find_pooled_pods(case: Case) -> _PooledPods | None:
 def _pool_findings(case: Case) -> Iterator[Finding]:
     pooled = case.cached(_find_pooled_pods)
     assert pooled is not None
+    if _has_unusable_queue(case):
+        return  # the job may be meant for the pool of that Queue
     within = pooled.decide_in(pooled.pool)
     if not within.bindings:
         anywhere = pooled.decide_in(None)
         preempts_only_elsewhere = bool(anywhere.attempt.victims) and not within.attempt.victims
-        if anywhere.bindings or preempts_only_elsewhere:
+        if anywhere.bindings or _count_placed(anywhere) > _count_placed(within) or preempts_only_elsewhere:
             yield _no_room_in_pool_finding(case, pooled, anywhere)
     elif pooled.pool and not _is_served(case, pooled.pool):
         yield _no_shard_finding(pooled.pool)
+
+
+def _has_unusable_queue(case: Case) -> bool:
+    check = KaiQueueCheck()
+    return check.applies(case) and any(each.code == Code.QUEUE_UNUSABLE for each in check.run(case))
+
+
+def _count_placed(decision: Decision) -> int:
+    """Count the Pods for which an attempt has found a node, even if their gang does not start."""
+    return sum(each.placed for each in decision.attempt.groups if each.group.startswith(f"{POD_GROUP}/"))
 
 
 def _no_room_in_pool_finding(case: Case, pooled: _PooledPods, anywhere: Decision) -> Finding:

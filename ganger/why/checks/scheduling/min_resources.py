@@ -97,6 +97,8 @@ def _gap_finding(case: Case, group: Group, waiting: UnplacedPods, gaps: Sequence
     scheduler = waiting.pods[0].spec.scheduler
     if not is_confirmed and scheduler not in Coscheduling.schedulers:
         clauses.append((f"assumed: {scheduler} runs the plugin Coscheduling",))
+    totals = case.state.nodes.allocatable_and_used_totals()
+    exceeds_cluster = any(gap.needed > totals.get(gap.resource, (0, 0))[0] for gap in gaps)
     return Finding(
         code=Code.SCHEDULING_MIN_RESOURCES,
         status=waiting.status,
@@ -106,6 +108,7 @@ def _gap_finding(case: Case, group: Group, waiting: UnplacedPods, gaps: Sequence
         agrees=is_confirmed or None,
         resource=first.resource,
         refusal=Refusal.BY_NODES,
+        never=exceeds_cluster,
         remedies=(_removal_remedy(case, group, ref),),
     )
 
