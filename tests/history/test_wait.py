@@ -74,7 +74,7 @@ def _start_then_replace_member(live: Live) -> None:
         ),
         pytest.param(BIG, _recreate_members, 10, id="Pods that are created again"),
         pytest.param(
-            BIG, _start_then_replace_member, 30, id="a gang that has run waits since the first Pod that waits"
+            BIG, _start_then_replace_member, 20, id="a gang that has run waits since it lost a member"
         ),
         pytest.param(
             "Pod/default/gated",
