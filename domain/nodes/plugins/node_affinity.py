@@ -88,8 +88,9 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
         """Describe the required labels and their values on nodes; only the lacking ones if no node fits."""
         if (difference := find_unmet_node_labels(shape, cluster.nodes)) is not None:
             yield "; ".join(
-                _describe_missing_label(difference, one, cluster.nodes)
-                for one in difference.lacked[:_MAX_LISTED]
+                _describe_missing_label(each, one, cluster.nodes)
+                for each in (difference, *_difference_of_other_nodes(shape, difference, cluster.nodes))
+                for one in each.lacked[:_MAX_LISTED]
             )
             return
         wanted = [f"{key}={value}" for key, value in shape.node_selector]
@@ -101,6 +102,21 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
             values = Counter(node.labels[key] for node in cluster.nodes if key in node.labels)
             there.append(f"label {key}: {_describe_label_values(values)}")
         yield "; ".join((f"it needs a node with {', '.join(wanted)}", *there))
+
+
+def _difference_of_other_nodes(
+    shape: PodShape, difference: LabelDifference, nodes: Sequence[NodeFacts]
+) -> Iterator[LabelDifference]:
+    """Yield how the nodes with the lacked labels differ, if they are as close and have another value.
+
+    Then either label can be the wrong one: the pool that a Pod selects may have got a new driver version.
+    """
+    others = [node for node in nodes if selects_labels(difference.lacked, node.labels)]
+    other = find_unmet_node_labels(shape, others)
+    if other is None or len(other.lacked) != len(difference.lacked):
+        return
+    if all(any(one.key in node.labels for node in other.nearest) for one in other.lacked):
+        yield other._replace(met_elsewhere=other.lacked)
 
 
 def _describe_missing_label(

@@ -3,8 +3,8 @@
 First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a mistake, wait,
 release a gang that stays below its minimum, or change the one value that decides. The other remedies follow
 by their harm: bring back what exists, give up a part of the job's wishes, add quota, take back lent quota,
-add nodes, change the job. Untested advice comes after them, unless it cures the main cause. Last are the
-remedies that lift a policy, and the others that stop Pods.
+add nodes, change the job. Untested advice comes after them, unless it cures the main cause and is no guess.
+Last are the remedies that lift a policy, and the others that stop Pods.
 """
 
 from collections.abc import Sequence
@@ -73,7 +73,9 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
             is_detail |= _goes_further_than_needed(each, every)
             is_detail |= has_idle_nodes and each.kind.includes(Fix.ADD_NODES)
             remedy = replace(each, is_detail=is_detail)
-            ranked.append((_remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0]), remedy))
+            is_guess = _is_guess_about_autoscaler(finding, each, every)
+            key = _remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0], is_guess=is_guess)
+            ranked.append((key, remedy))
     remedies = [each for _, each in sorted(ranked, key=lambda each: each[0])]
     if not all(each.is_detail for each in remedies):
         of_headline = [each for _, each in ranked[: len(findings[0].remedies)]]
@@ -99,6 +101,16 @@ def _with_step_for_headline(ranked: list[Remedy], of_headline: Sequence[Remedy],
         return ranked
     hidden = (each for each in ranked if each.is_detail and each is not step)
     return [*shown, replace(step, is_detail=False), *hidden]
+
+
+def _is_guess_about_autoscaler(finding: Finding, remedy: Remedy, every: Sequence[Remedy]) -> bool:
+    """Return True if `remedy` is for a node group that the job may not need.
+
+    The job's nodes may be in no group, or a test shows that it is enough to undo a change.
+    """
+    if remedy.kind != Fix.SCALE_UP:
+        return False
+    return finding.allows_manual_nodes or any(each.undoes_change and each.proved for each in every)
 
 
 def _reveals_refusal(remedy: Remedy, findings: Sequence[Finding]) -> bool:
@@ -158,17 +170,18 @@ def _stops_running_work(remedy: Remedy) -> bool:
     )
 
 
-def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[int, ...]:
+def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool, is_guess: bool) -> tuple[int, ...]:
     # The service goes on as it did before it grew, and the borrowers get quota again when it is free.
     if remedy.kind in (Fix.SCALE_BACK, Fix.RECLAIM_QUOTA):
         remedy = replace(remedy, evicts=(), loses=())
     stops, is_tested = _stops_running_work(remedy), remedy.proved or remedy.then_waits
+    cures_cause = is_of_cause and not is_guess and harm <= Harm.MORE_NODES and harm is not Harm.GIVES_UP
     leads = (
         remedy.stops_no_work,
         harm is Harm.AS_MEANT and not stops,
         remedy.kind == Fix.WAIT_FOR_JOBS,
         remedy.kind == Fix.RELEASE_SHORT_GANGS,
-        remedy.is_exact_repair,
+        remedy.is_exact_repair and not is_guess,
         True,
     )
     return (
@@ -178,7 +191,7 @@ def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[
         stops,
         stops and remedy.kind.includes(*_DELETING_KINDS),
         harm >= Harm.WRONG_HARDWARE,
-        not (is_tested or (is_of_cause and harm <= Harm.MORE_NODES and harm is not Harm.GIVES_UP)),
+        not (is_tested or cures_cause),
         round(1000 * fsum(each.cards for each in remedy.loses)),
         sum(each.pods for each in remedy.loses),
         sum(each.run_seconds for each in remedy.loses),

@@ -168,7 +168,8 @@ class _RemedyTests:
 
     def _with_undo_remedy(self, findings: list[Finding], blame: Blame) -> list[Finding]:
         """Add the remedy that undoes the blamed changes. It is tested even if the budget is spent."""
-        if not (blame.changes and blame.is_tested) or blame.harm is BlamedHarm.PREEMPTED:
+        can_wait_after_preemption = blame.harm is BlamedHarm.PREEMPTED and not self._needs_repair
+        if not (blame.changes and blame.is_tested) or can_wait_after_preemption:
             return findings
         from ganger.why.remedies.undo_remedy import with_remedies_for_changes
 

@@ -50,7 +50,8 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         for pods in _pods_by_job(case, ended).values()
     ):
         return None
-    if any(_have_preempted_the_job(case, pods) for pods in by_job.values()):
+    # A service that is scaled back does not replace these Pods, so it does not preempt the job again.
+    if not trims_services and any(_have_preempted_the_job(case, pods) for pods in by_job.values()):
         return None
     for job, pods in sorted(by_job.items()):
         if trims_services and job.subject in remedy.subjects:

@@ -284,10 +284,6 @@ def three_of_four(reasons, *added):
 @pytest.mark.parametrize(
     ("reasons", "added", "cause"),
     [
-        pytest.param(NO_GPU, [status(SYSTEM)], "does not manage", id="fixed pool"),
-        pytest.param(None, [status(SYSTEM)], "does not manage", id="no Event"),
-        pytest.param("", [status(health="Healthy")], "no node groups", id="no groups"),
-        pytest.param(None, [status(health="Healthy")], "no node groups", id="no groups and no Event"),
         pytest.param("", [], "gives no reason", id="no reason and no status"),
         pytest.param(NO_GPU, [], "too little nvidia.com/gpu", id="no status"),
         pytest.param(
@@ -300,6 +296,72 @@ def test_nodes_outside_all_groups_can_be_added_by_hand(why, reasons, added, caus
     assert cause in answer
     assert "node like" in answer
     assert "gives its reason" not in answer
+
+
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize(
+    ("reasons", "added"),
+    [
+        pytest.param(NO_GPU, status(SYSTEM), id="fixed pool"),
+        pytest.param(None, status(SYSTEM), id="no Event"),
+        pytest.param("", status(health="Healthy"), id="no groups"),
+        pytest.param(None, status(health="Healthy"), id="no groups and no Event"),
+    ],
+)
+def test_autoscaler_is_no_cause_for_nodes_that_it_does_not_manage(why, reasons, added):
+    answer = why(three_of_four(reasons, added))
+    assert "cannot start: it needs 4 nodes with 8 nvidia.com/gpu, and there are only 3" in answer
+    assert "node like" in answer
+    assert "autoscaler" not in answer.lower()
+
+
+def test_autoscaler_without_groups_is_the_cause_if_no_node_suits(why):
+    objects = with_refusal(objects_of("tainted-system"), "")
+    for each in objects:
+        if each["kind"] in ("Pod", "Job"):
+            each["spec"].get("template", each)["spec"]["nodeSelector"] = {"pool": "gpu"}
+    assert "its status shows no node groups" in why([*objects, status(health="Healthy")])
+
+
+def test_tested_remedy_comes_before_a_guess_about_a_node_group(why):
+    answer = why(three_of_four(NO_GPU))
+    assert answer.index("add a node like") < answer.index("add a node group")
+
+
+def three_of_four_with_selector(selector, reasons, *added):
+    """Give the job a `selector`. Its nodes have `pool=gpu`, and only the system node has `driver=550`."""
+    objects = three_of_four(reasons, *added)
+    for each in objects:
+        if each["kind"] == "Node":
+            labels = each["metadata"]["labels"]
+            labels |= {
+                "pool": labels["nodegroup"],
+                "driver": "570" if labels["nodegroup"] == "gpu" else "550",
+            }
+        if each["kind"] in ("Pod", "Job"):
+            each["spec"].get("template", each)["spec"]["nodeSelector"] = selector
+    return objects
+
+
+@pytest.mark.parametrize(
+    ("selector", "empty_group"),
+    [
+        pytest.param({"pool": "gpu"}, "gpu-spot", id="group with the name of the pool"),
+        pytest.param({"driver": "570"}, "spot", id="label that names no pool"),
+    ],
+)
+def test_empty_group_that_may_match_the_selector_stays_the_cause(why, selector, empty_group):
+    added = status(SYSTEM, group(empty_group, 0, 0, 4, "Backoff"))
+    answer = why(three_of_four_with_selector(selector, f"1 {BACKOFF}", added))
+    assert f"the last scale-up of node group {empty_group} failed" in answer
+
+
+def test_fixed_pool_with_another_driver_is_no_wrong_selector(why):
+    reasons = "1 node(s) didn't match Pod's node affinity/selector"
+    answer = why(three_of_four_with_selector({"pool": "gpu", "driver": "550"}, reasons, status(SYSTEM)))
+    assert "no node with pool=gpu has driver=550 (3 nodes have 570)" in answer
+    assert "no node with driver=550 has pool=gpu (1 node has system)" in answer
+    assert "autoscaler" not in answer.lower()
 
 
 @pytest.mark.slow(one_in=3)
@@ -331,5 +393,5 @@ def test_nodes_outside_all_node_pools_can_be_added_by_hand(why, labels):
             each["message"] = "Failed to schedule pod, incompatible requirements"
             each |= {"source": {"component": "karpenter"}, "reportingComponent": "karpenter"}
     answer = why(objects)
-    assert "Karpenter adds no node" in answer
+    assert ("Karpenter adds no node" in answer) == bool(labels)
     assert ("node like" in answer) == (not labels)

@@ -28,7 +28,6 @@ from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.read_kinds.autoscaler_status import NodeGroup, autoscaler_status
 from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     AT_MAXIMUM,
-    FIXED_POOL,
     IN_BACKOFF,
     NO_GROUPS,
     SKIP_REASONS,
@@ -92,7 +91,7 @@ class NodeGroups:
 
     def __init__(self, state: State, shape: PodShape) -> None:
         self._table = state.nodes
-        self._group_of = _group_names_by_node(state)
+        self._group_of = group_names_by_node(state)
         self._shape = shape
         status = autoscaler_status(state)
         self.all = status.groups if status else ()
@@ -102,6 +101,16 @@ class NodeGroups:
     @property
     def suitable_nodes(self) -> Sequence[NodeFacts]:
         return self._nodes.get(_SUITS, ())
+
+    @property
+    def selected_nodes(self) -> Sequence[NodeFacts]:
+        """The suitable nodes; or else those with the Pods' labels and devices, though tainted or small."""
+        selected = (
+            nodes
+            for mismatch, nodes in self._nodes.items()
+            if not (mismatch.has_wrong_labels or mismatch.lacks_device)
+        )
+        return self.suitable_nodes or [node for nodes in selected for node in nodes]
 
     @cached_property
     def candidates(self) -> list[NodeGroup]:
@@ -122,27 +131,20 @@ class NodeGroups:
     def obstacle_in_refusal(self, message: str, *, has_nodes_coming: bool) -> ScaleUpObstacle | None:
         """Return the reasons of a refusal that concern the Pods, as alternatives if there are several."""
         if self._has_no_groups or not has_reason(message):
-            return self.obstacle_in_status() or self._with_fixed_pool(None)
+            return self.obstacle_in_status()
         return self._with_fixed_pool(self._obstacle_in_reasons(message, has_nodes_coming=has_nodes_coming))
 
     def _with_fixed_pool(self, of_groups: ScaleUpObstacle | None) -> ScaleUpObstacle | None:
-        """Add to the groups' obstacle that the suitable nodes are in no group, or may be in none."""
-        if not self.suitable_nodes or self._has_karpenter or any(map(self.is_known_to_suit, self.all)):
+        """Note in the groups' obstacle that the suitable nodes may be in no group."""
+        is_managed = self._has_karpenter or any(map(self.is_known_to_suit, self.all))
+        if of_groups is None or is_managed or not self.suitable_nodes:
             return of_groups
-        are_groups_matched = all(
+        are_groups_matched = bool(self.all) and all(
             each.name in self._mismatches_by_group for each in self.all if each.registered
         )
-        if not (self.all and are_groups_matched):
-            if of_groups is None or of_groups.distance <= Distance.NOT_READY:
-                return of_groups  # the skipped group may be that of the suitable nodes
-            return of_groups._replace(allows_manual_nodes=True)
-        if of_groups is not None:
-            is_near_miss = (
-                of_groups.distance is Distance.TAINT or of_groups.remedy == VOLUMES_OUT_OF_REACH.remedy
-            )
-            if self.candidates or is_near_miss:
-                return of_groups._replace(why=f"{of_groups.why}; {FIXED_POOL.why}", allows_manual_nodes=True)
-        return FIXED_POOL
+        if not are_groups_matched and of_groups.distance <= Distance.NOT_READY:
+            return of_groups  # the skipped group may be that of the suitable nodes
+        return of_groups._replace(allows_manual_nodes=True)
 
     def _obstacle_in_reasons(self, message: str, *, has_nodes_coming: bool) -> ScaleUpObstacle | None:
         reasons = count_refusal_reasons(message)
@@ -378,7 +380,7 @@ def _find_mismatch(node: NodeFacts, shape: PodShape) -> _Mismatch:
 
 
 @once_per_state
-def _group_names_by_node(state: State) -> dict[str, str]:
+def group_names_by_node(state: State) -> dict[str, str]:
     """Match nodes to groups by a label, or by the start of their names. The status lists no nodes."""
     status = autoscaler_status(state)
     groups = status.groups if status else ()

@@ -104,11 +104,6 @@ HALTED: Final = ScaleUpObstacle(
     "repair or remove the nodes that are not ready",
     Distance.NOT_READY,
 )
-FIXED_POOL: Final = ScaleUpObstacle(
-    "it does not manage the nodes that suit the Pods",
-    "let the autoscaler manage the pool of the suitable nodes",
-    allows_manual_nodes=True,
-)
 NO_GROUPS: Final = ScaleUpObstacle(
     "its status shows no node groups",
     "give the autoscaler a node group that suits the Pods",

@@ -49,13 +49,16 @@ class AutoscalerReportCheck(Check):
     - `scheduling.noScaleUp`: The autoscaler adds no node that would help, by its own words or by its
       NodePools. For Karpenter, the answer names the pool that is nearest to success. If the cloud has no
       capacity for a NodeClaim, only Events in the namespace `default` show it. For Cluster Autoscaler, the
-      answer has the reasons of the node groups that may suit the Pods.
+      answer has the reasons of the node groups that may suit the Pods. An autoscaler is no cause if the job
+      selects existing nodes that it does not manage.
     """
 
     codes = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 
     def run(self, case: Case) -> Iterator[Finding]:
         replies = autoscaler_replies_to_pods(case)
+        of_fixed_pools = {pod.key for pod in pods_of_fixed_pools(case, [pod for pod, _ in replies])}
+        replies = [(pod, answer) for pod, answer in replies if pod.key not in of_fixed_pools]
         if (
             not replies
             or case.placement is None
@@ -95,6 +98,22 @@ def count_lacking(case: Case, pods: Sequence[Pod], *, is_later: bool = False) ->
     spare = total - (needed_pod_count(case.job) or total)
     shapes = (shape_with_disks(case.state, pod) for pod in pods)
     return count_pods_without_room(case.state, shapes, spare, is_empty=is_later)
+
+
+def pods_of_fixed_pools(case: Case, pods: Sequence[Pod]) -> list[Pod]:
+    """Return the Pods that select existing nodes which no autoscaler manages.
+
+    A copy of the cluster is judged by the original, since a test may remove such nodes or replace the Pods.
+    """
+    if not pods:
+        return []
+    from ganger.interpreting.workloads.controllers.fixed_pools import selects_fixed_pool
+
+    actual = case.original or case
+    replies = {pod.spec.shape: answer for pod, answer in autoscaler_replies_to_pods(actual)}
+    shapes = {pod.spec.shape for pod in pods}
+    fixed = {shape for shape in shapes if selects_fixed_pool(actual.state, shape, replies.get(shape))}
+    return [pod for pod in pods if pod.spec.shape in fixed]
 
 
 def _suits_only_static_nodes(case: Case, pod: Pod) -> bool:

@@ -36,6 +36,7 @@ from ganger.why.checks.scheduling.autoscaler import (
     autoscaler_component,
     count_lacking,
     no_scale_up_finding,
+    pods_of_fixed_pools,
 )
 
 _FIRST_ANSWER_US: Final = 60 * SECOND
@@ -105,12 +106,20 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         return [_with_zone_cures(case, each) if each is causes[0] else each for each in findings]
     others = [each for each in findings if each not in causes and not each.has(Trait.OF_AUTOSCALER)]
     lack = _LackOfNodes(causes, _pods_without_nodes(case, causes), others)
+    if _lacks_nodes_of_fixed_pool(case, lack.pods):
+        return findings
     answer = _reported_or_predicted_answer(case, autoscaler, lack, findings)
     if answer is None:
         return findings
     if answer.code == Code.SCHEDULING_NODE_COMING:
         return [*others, *_findings_if_nodes_may_come(case, autoscaler, lack, answer)]
     return [*others, *_findings_if_no_node_comes(case, lack, answer)]
+
+
+def _lacks_nodes_of_fixed_pool(case: Case, pods: Sequence[Pod]) -> bool:
+    """Return True if the job would still lack nodes after any scale-up."""
+    fixed = pods_of_fixed_pools(case, pods)
+    return bool(fixed) and (len(fixed) == len(pods) or bool(count_lacking(case, fixed)))
 
 
 def _reported_or_predicted_answer(
