@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from support.objects.node_groups import status
 from support.paths import DATA
 from support.questions.asking import report
 
@@ -131,3 +132,10 @@ def test_only_a_gang_that_volcano_enqueues_gets_new_nodes(whatif, program, limit
     tasks = [{"name": "worker", "replicas": 2, "template": template(limits)}]
     text = whatif(cluster, "batch.volcano.sh/v1alpha1", schedulerName="volcano", queue="batch", tasks=tasks)
     assert re.search(expected, text)
+
+
+def test_volcano_hides_no_pods_from_an_autoscaler_that_has_no_group_for_them(why):
+    cluster = json.loads(saved(VOLCANO))
+    assert "remove enqueue" in why(json.dumps(cluster), "sparkapplication/rollup")
+    cluster["items"].append(status(health="Healthy"))
+    assert "remove enqueue" not in why(json.dumps(cluster), "sparkapplication/rollup")

@@ -12,7 +12,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.why.question import search_budget, why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.questions.creating import spec_of
+from support.questions.creating import spec_of, thing
 from support.stopped_jobs.cluster import PlayedCluster
 from support.stopped_jobs.disruptions import mark_as_victim
 from support.stopped_jobs.jobs import GPUS, KUEUE, BatchJob, QueuedJob, create_queue
@@ -94,3 +94,28 @@ def test_lower_quota_is_blamed_only_if_both_jobs_had_fitted(sqlite_store, quota_
     job.preempt(queue="innocent", priority=100)
 
     assert blamed_objects(sqlite_store, played) == ["ClusterQueue/all"] * is_blamed
+
+
+def test_job_that_cannot_start_again_is_offered_the_scale_back_of_its_preemptor(sqlite_store):
+    played = PlayedCluster(sqlite_store, Random(1), node_count=2)
+    service = thing("StatefulSet", "chat", api="apps/v1")
+
+    def add_replica(name):
+        spec = spec_of(GPUS, GPUS, priority=100, restartPolicy="Always")
+        return played.create("Pod", name, owner=service, spec=spec, status={"phase": "Pending"})
+
+    played.start_pod(add_replica("chat-0"))
+    played.wait(3600)
+    job = of_one_pod(BatchJob, played)
+    preemptor = add_replica("chat-1")
+    played.wait(1)
+    mark_as_victim(played, job.pods[0], preemptor)
+    job.delete_pods()
+    played.start_pod(preemptor)
+    job.create_member(0)
+    played.wait(60)
+
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
+    answer = why_job(cluster, Ref("Job", "team", "train"), budget=search_budget(None))
+    assert answer.outlook == "stuck"
+    assert (answer.would_help[0].kind, answer.would_help[0].proved) == ("scaleBack", True)

@@ -356,6 +356,19 @@ def test_empty_group_that_may_match_the_selector_stays_the_cause(why, selector, 
     assert f"the last scale-up of node group {empty_group} failed" in answer
 
 
+def test_nodes_for_some_pods_do_not_hide_that_a_fixed_pool_is_too_small(why):
+    objects = objects_of("from-zero", "ConfigMap")
+    member = next(each for each in objects if each["kind"] == "Pod" and not each["spec"].get("nodeName"))
+    member["spec"]["nodeSelector"] = {"nodegroup": "system"}
+    member["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "1000"}}
+    objects = [
+        each for each in objects if each.get("involvedObject", {}).get("uid") != member["metadata"]["uid"]
+    ]
+    answer = why([*objects, status(group("gpu", 0, 3, 8, "InProgress"))])
+    assert "1 of its Pods requests 1000 cpu" in answer
+    assert re.search("Also +3 of its 4 Pods must wait for new nodes", answer)
+
+
 def test_fixed_pool_with_another_driver_is_no_wrong_selector(why):
     reasons = "1 node(s) didn't match Pod's node affinity/selector"
     answer = why(three_of_four_with_selector({"pool": "gpu", "driver": "550"}, reasons, status(SYSTEM)))

@@ -230,6 +230,13 @@ def ranked(remedies, code="creation.limitRange", needs_repair=False):
     return ranked_remedies([finding], needs_repair=needs_repair)
 
 
+@pytest.mark.parametrize("undoes_change", [True, False])
+def test_only_a_tested_undoing_comes_before_the_cure_of_an_autoscaler(undoes_change):
+    cure = remedy(Fix.SCALE_UP, proved=False, is_exact_repair=True)
+    tested = remedy(Fix.SHRINK_SERVICE, undoes_change=undoes_change)
+    assert ranked([cure, tested], "scheduling.noScaleUp")[0] == (tested if undoes_change else cure)
+
+
 def test_remedies_are_ordered_by_harm():
     ordered = [
         remedy(Fix.DELETE, (8, 8, 900), stops_no_work=True),

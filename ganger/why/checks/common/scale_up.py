@@ -1,5 +1,6 @@
-"""The last answer of Cluster Autoscaler or Karpenter to each Pod without a node."""
+"""The last answer of Cluster Autoscaler or Karpenter to each Pod without a node, and whether it matters."""
 
+from collections.abc import Sequence
 from itertools import takewhile
 
 from msgspec.structs import replace
@@ -11,7 +12,11 @@ from ganger.domain.objects import Pod
 from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.controllers.node_pools import read_node_pools
-from ganger.interpreting.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers
+from ganger.interpreting.workloads.controllers.scale_up import (
+    SCALE_UP_TIMEOUT_US,
+    autoscaler_of,
+    scale_up_answers,
+)
 from ganger.interpreting.workloads.read_kinds.events import events_about
 from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.interpreting.workloads.reporters import cluster_autoscaler, karpenter
@@ -57,6 +62,33 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
         if case.forked_at is None or not (answer.coming or _may_be_lifted(case, pod, case.forked_at)):
             replies.append((pod, answer))
     return replies
+
+
+def pods_of_fixed_pools(case: Case, pods: Sequence[Pod]) -> list[Pod]:
+    """Return the Pods that select existing nodes which no autoscaler manages.
+
+    A copy of the cluster is judged by the original, since a test may remove such nodes or replace the Pods.
+    """
+    if not pods:
+        return []
+    from ganger.interpreting.workloads.controllers.fixed_pools import selects_fixed_pool
+
+    actual = case.original or case
+    replies = {pod.spec.shape: answer for pod, answer in autoscaler_replies_to_pods(actual)}
+    shapes = {pod.spec.shape for pod in pods}
+    fixed = {shape for shape in shapes if selects_fixed_pool(actual.state, shape, replies.get(shape))}
+    return [pod for pod in pods if pod.spec.shape in fixed]
+
+
+def autoscaler_for_job(case: Case) -> str:
+    """Return the name of the cluster's autoscaler; empty without one, or if the job selects a fixed pool."""
+    if not (autoscaler := autoscaler_of((case.original or case).state)):
+        return ""
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
+
+    pods = plan_job_with_all_pods(case).pods
+    is_of_fixed_pool = bool(pods) and len(pods_of_fixed_pools(case, pods)) == len(pods)
+    return "" if is_of_fixed_pool else autoscaler
 
 
 def _other_members_without_room(case: Case) -> list[Pod]:

@@ -31,12 +31,12 @@ from ganger.interpreting.quota.volcano import (
     queues_over_share,
     uses_capacity_plugin,
 )
-from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
 from ganger.interpreting.workloads.jobs.owners import VOLCANO_JOB
 from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.awaited.quota_users import should_examine_other_jobs
+from ganger.why.checks.common.scale_up import autoscaler_for_job
 from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
@@ -230,7 +230,7 @@ def with_pods_hidden_by_volcano(case: Case, findings: Sequence[Finding]) -> list
 
 def _autoscaler_that_lacks_pods(case: Case) -> str:
     """Return the name of the cluster's autoscaler if it cannot see all Pods of the job; else empty."""
-    if not (autoscaler := autoscaler_of((case.original or case).state)):
+    if not (autoscaler := autoscaler_for_job(case)):
         return ""
     job = case.for_whole_job().job
     are_simulated = case.forked_at is not None and _kind_of_job(case) in _KINDS_THAT_AWAIT_ENQUEUE

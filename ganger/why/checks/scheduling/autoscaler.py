@@ -38,7 +38,7 @@ from ganger.why.case.message_causes import names_cause
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_count, untested_remedy
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
-from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
+from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods, pods_of_fixed_pools
 
 
 class AutoscalerReportCheck(Check):
@@ -98,22 +98,6 @@ def count_lacking(case: Case, pods: Sequence[Pod], *, is_later: bool = False) ->
     spare = total - (needed_pod_count(case.job) or total)
     shapes = (shape_with_disks(case.state, pod) for pod in pods)
     return count_pods_without_room(case.state, shapes, spare, is_empty=is_later)
-
-
-def pods_of_fixed_pools(case: Case, pods: Sequence[Pod]) -> list[Pod]:
-    """Return the Pods that select existing nodes which no autoscaler manages.
-
-    A copy of the cluster is judged by the original, since a test may remove such nodes or replace the Pods.
-    """
-    if not pods:
-        return []
-    from ganger.interpreting.workloads.controllers.fixed_pools import selects_fixed_pool
-
-    actual = case.original or case
-    replies = {pod.spec.shape: answer for pod, answer in autoscaler_replies_to_pods(actual)}
-    shapes = {pod.spec.shape for pod in pods}
-    fixed = {shape for shape in shapes if selects_fixed_pool(actual.state, shape, replies.get(shape))}
-    return [pod for pod in pods if pod.spec.shape in fixed]
 
 
 def _suits_only_static_nodes(case: Case, pod: Pod) -> bool:

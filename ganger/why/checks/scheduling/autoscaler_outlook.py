@@ -31,12 +31,11 @@ from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import read_program_log_remedy
-from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
+from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods, pods_of_fixed_pools
 from ganger.why.checks.scheduling.autoscaler import (
     autoscaler_component,
     count_lacking,
     no_scale_up_finding,
-    pods_of_fixed_pools,
 )
 
 _FIRST_ANSWER_US: Final = 60 * SECOND
@@ -106,20 +105,17 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         return [_with_zone_cures(case, each) if each is causes[0] else each for each in findings]
     others = [each for each in findings if each not in causes and not each.has(Trait.OF_AUTOSCALER)]
     lack = _LackOfNodes(causes, _pods_without_nodes(case, causes), others)
-    if _lacks_nodes_of_fixed_pool(case, lack.pods):
+    fixed = pods_of_fixed_pools(case, lack.pods)
+    if fixed and len(fixed) == len(lack.pods):
         return findings
     answer = _reported_or_predicted_answer(case, autoscaler, lack, findings)
     if answer is None:
         return findings
     if answer.code == Code.SCHEDULING_NODE_COMING:
+        if fixed and count_lacking(case, fixed):  # new nodes serve only its other Pods
+            return [*others, *lack.on_present_nodes, answer]
         return [*others, *_findings_if_nodes_may_come(case, autoscaler, lack, answer)]
     return [*others, *_findings_if_no_node_comes(case, lack, answer)]
-
-
-def _lacks_nodes_of_fixed_pool(case: Case, pods: Sequence[Pod]) -> bool:
-    """Return True if the job would still lack nodes after any scale-up."""
-    fixed = pods_of_fixed_pools(case, pods)
-    return bool(fixed) and (len(fixed) == len(pods) or bool(count_lacking(case, fixed)))
 
 
 def _reported_or_predicted_answer(

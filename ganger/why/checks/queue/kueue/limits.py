@@ -13,7 +13,6 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.interpreting.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
 from ganger.interpreting.quota.objects import ClusterQueue, FlavorResource, total_request
-from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
 from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -24,6 +23,7 @@ from ganger.why.checks.awaited.quota_users import (
     with_quota_user_advice,
 )
 from ganger.why.checks.check import Check
+from ganger.why.checks.common.scale_up import autoscaler_for_job
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.more_quota import (
     contradicted_labels,
@@ -192,7 +192,7 @@ def _too_few_nodes_clauses(queued: QueuedWorkload, lacking: Sequence[ResourceGra
     flavor, resource = short.pair
     amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of_flavor(flavor))
     has = queued.case.cached_for_all_jobs(lambda _: sum(amounts), (_too_few_nodes_clauses, short.pair))
-    if 0 < has < short.request and not autoscaler_of((queued.case.original or queued.case).state):
+    if 0 < has < short.request and not autoscaler_for_job(queued.case):
         yield (f"the nodes of flavor {flavor} have only {format_amount(resource, has)} {resource} in all",)
 
 
