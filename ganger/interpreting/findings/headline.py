@@ -29,7 +29,7 @@ def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
     return sorted(
         related,
         key=lambda each: (
-            _RANKS[each.status],
+            _rank(each, related),
             bool(each.results_from),
             lasts and each.has(Trait.BEHIND_OTHERS),
         ),
@@ -41,6 +41,13 @@ def main_detail_of(cause: Finding) -> Phrase:
     if cause.summary not in cause.facts:
         return cause.first_fact
     return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
+
+
+def _rank(finding: Finding, findings: Sequence[Finding]) -> int:
+    """Rank a finding by its severity. A wait is not ahead of its cause, even if that is a "cannot tell"."""
+    is_wait = finding.status is Effect.WAITS
+    causes = (each for each in findings if is_wait and each.code in finding.results_from)
+    return max(_RANKS[each.status] for each in (finding, *causes))
 
 
 def _is_cause_of(other: Finding, finding: Finding) -> bool:

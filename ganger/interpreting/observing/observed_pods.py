@@ -14,7 +14,7 @@ from ganger.domain.events import PodTimes
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import parse_amounts, to_quantity
-from ganger.domain.kube.times import parse_rfc3339, rfc3339
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import parse_pod_template_spec, without_own_node
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
@@ -28,9 +28,11 @@ from ganger.interpreting.workloads.trimming.trimmed_objects import (
     TrimmedCondition,
     TrimmedPod,
     TrimmedPodSpec,
+    TrimmedPodStatus,
     decode_without_nulls,
 )
 
+_ORDINARY_START_US: Final = 60 * SECOND
 _POD_JSON: Final = b'{"apiVersion":%b,"kind":%b,"metadata":%b,"spec":{%b},"status":%b}'
 _DUMMY_POD_JSON: Final = (
     b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"a","namespace":"a","uid":"a"},"spec":%b}'
@@ -85,7 +87,7 @@ class EncodedPod:
         if group is not None:
             middle += b'"schedulingGroup":%b,' % canonical_json(group)
         if status.conditions is not None:
-            status = msgspec.structs.replace(status, conditions=None)
+            status = msgspec.structs.replace(status, conditions=_late_readiness(status))
         kind = _encode(pod.api_version), _encode(pod.kind)
         spec = (first + middle + last)[:-1]
         body = msgspec.Raw(_POD_JSON % (*kind, self._metadata, spec, canonical_json(status)))
@@ -96,6 +98,18 @@ class EncodedPod:
             checked = without_own_node(checked, node)
         _validate_template_once(checked)
         return body
+
+
+def _late_readiness(status: TrimmedPodStatus) -> list[TrimmedCondition] | None:
+    """Return the condition Ready if the Pod got it long after its start; else the start time is enough."""
+    for each in status.conditions or ():
+        ready, start = each.last_transition_time, status.start_time
+        if (each.type, each.status) != ("Ready", "True") or not (ready and start):
+            continue
+        are_valid = _is_canonical_time(ready) and _is_canonical_time(start)
+        if are_valid and parse_rfc3339(ready) - parse_rfc3339(start) > _ORDINARY_START_US:
+            return [TrimmedCondition(last_transition_time=ready, status=each.status, type=each.type)]
+    return None
 
 
 @lru_cache(maxsize=1024)

@@ -173,10 +173,8 @@ def _refused_status(unit: SchedulingUnit, status: SchedulingStatus) -> Schedulin
     unsaid = (f"no message of {unit.scheduler} was found. ganger finds: ", *found)
     summary = (unit.reported.message,) if unit.reported.message else unsaid
     at = LogMoment(position=unit.state.position, time=status.at.time)  # a dry run is not in the log
-    reported = unit.reported
-    has_own_rule = reported.mentions_avoided_nodes or reported.needs_specific_members
-    is_withheld = reported.withholds_preemption or (has_own_rule and unit.starts_only_in_dry_run)
-    if is_withheld and status.verdict is VerdictKind.WAITING_ON_PREEMPTION:  # only the dry run preempts
+    is_withheld = unit.reported.withholds_preemption or unit.preempts_only_in_dry_run
+    if is_withheld and status.verdict is VerdictKind.WAITING_ON_PREEMPTION:
         status = replace(status, verdict=VerdictKind.UNSCHEDULABLE)
     return replace(status, at=at, summary=summary, attempt=None, is_queue_known=False)
 

@@ -102,6 +102,17 @@ class SchedulingUnit(PendingPods):
         return opinion is not None and bool(opinion.decision.attempt.victims) and not has_preempted
 
     @property
+    def preempts_only_in_dry_run(self) -> bool:
+        """Whether ganger's dry run would preempt, but no Pod is nominated and no victim is ending."""
+        if self.is_scheduled_by_ganger or self.scheduling_state is not SchedulingState.REFUSED:
+            return False
+        opinion = self.dry_run.opinion
+        keys = () if opinion is None else opinion.decision.attempt.victims
+        victims = (self.state.pods[key] for key in keys if key in self.state.pods)
+        is_victim_ending = any(pod.deletion or pod.disruption for pod in victims)
+        return self.starts_only_in_dry_run and not is_victim_ending
+
+    @property
     def lacks_needed_member(self) -> bool:
         """Return True if a required member blocks the gang, which would otherwise start in a dry run."""
         return self.reported.needs_specific_members and self.starts_only_in_dry_run

@@ -42,8 +42,10 @@ from ganger.interpreting.workloads.read_kinds.pod_status import (
     unready_since,
 )
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.interpreting.workloads.stops.pod_names import PodNames
 from ganger.interpreting.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
+from ganger.why.case.failed_pods import has_failed_part
 from ganger.why.case.kueue.stored import condition_of, workload_of_group
 
 RECENT_US: Final = 600 * SECOND
@@ -134,9 +136,21 @@ def _latest_occurrence(case: Case, said: Quoted) -> int:
 
 def _owner_warnings(case: Case, since: int) -> Iterator[ObjectWarning]:
     for part in case.job.parts:
-        events = (each for each in case.kube_events_about(part.uid) if not part.is_routine(each))
+        events = (
+            each
+            for each in case.kube_events_about(part.uid)
+            if not part.is_routine(each) or _outlives_pod_of_failed_job(case, each)
+        )
         yield from _event_warnings(part.ref, events, since=since)
         yield from _part_condition_warnings(part)
+
+
+def _outlives_pod_of_failed_job(case: Case, said: Quoted) -> bool:
+    """Return True if an Event names a deleted Pod of a failed job. It then no longer repeats that Pod."""
+    if not has_failed_part(case.job):
+        return False
+    names, existing = PodNames(case.job), {pod.name for pod in case.job.pods}
+    return any(word in names and word not in existing for word in said.message.split())
 
 
 def _part_condition_warnings(part: JobPart) -> Iterator[ObjectWarning]:

@@ -36,6 +36,7 @@ from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.outdated_pods import with_outdated_pods_remedy
 from ganger.why.checks.queue.gang_queue_verdicts import passes_gang_queue_after_change
 from ganger.why.checks.reported_cause import with_scheduler_message
+from ganger.why.checks.sibling_waits import is_wait_for_sibling, with_sibling_waits_as_consequences
 from ganger.why.checks.stage_checks import FindingsByCheck, run_stage_checks
 from ganger.why.checks.started import has_started
 from ganger.worker.cluster import Cluster
@@ -71,7 +72,8 @@ def findings_of(case: Case) -> list[Finding]:
 
 def _add_last_resort(run: _Run, findings: list[Finding]) -> list[Finding]:
     for check in chain.from_iterable(run.checks.values()):
-        if check.is_last_resort and not any(each.is_blocking for each in findings):
+        causes = (each for each in findings if each.is_blocking and not is_wait_for_sibling(run.case, each))
+        if check.is_last_resort and not any(causes):
             findings = [*findings, *check.run(run.case)]
     return findings
 
@@ -247,6 +249,10 @@ _STEPS: Final = (
         lambda _, findings: [each for each in findings if each.not_judged != (QUOTA,)],
         "The check of the queue has settled the quota, which the check of the nodes must leave open.",
         lambda case, _: passes_gang_queue_after_change(case),
+    ),
+    _Step(
+        lambda run, findings: with_sibling_waits_as_consequences(run.case, findings),
+        "Pods that have nodes may only wait for a Pod that has none.",
     ),
     _Step(_add_unread_kinds, "A check that lacked its objects has not passed."),
     _Step(lambda _, findings: sort_headline_first(findings), "The first finding is the headline."),

@@ -4,16 +4,19 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import Any, Final
 
+from msgspec import Raw
+
 from ganger.counterfactuals.goal import start_goal_for
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.counterfactuals.search_context import OtherJob, SearchContext
 from ganger.counterfactuals.trials import TrialResult
 from ganger.counterfactuals.would_help import Finder, HelpfulChanges, find_helpful_changes, waiting_entity
 from ganger.domain.errors import Refused
-from ganger.domain.events import PodAssumed, PodBound
+from ganger.domain.events import Payload, PodAssumed, PodBound, PodGroupUpdated, PodUpdated
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.objects import Pod
+from ganger.domain.objects import Group, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.state import State
@@ -29,6 +32,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, running_job_of
+from ganger.why.checks.scheduling.evictions import is_preemption_overdue
 from ganger.why.remedies.release_short_gangs import try_releasing_short_gangs
 from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
 
@@ -91,7 +95,11 @@ class JobSearch:
         return self._search_changes_on_trial(plan_job_with_all_pods(later).trial, ())
 
     def _search_changes_on_trial(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
-        return search_changes_on(
+        before_jobs_end = None if trial is self._trial else self._trial.state
+        may_preempt = not is_preemption_overdue(self._asked)
+        if not may_preempt:
+            trial = _fork_without_preemption(trial, self._goal.kind, self._goal.key)
+        found = search_changes_on(
             trial,
             self._goal.kind,
             self._goal.key,
@@ -101,9 +109,12 @@ class JobSearch:
             imposed=kueue_node_selector(self._case),
             job_of=partial(other_job_of, self._asked),
             only=only,
-            before_jobs_end=None if trial is self._trial else self._trial.state,
+            before_jobs_end=before_jobs_end,
             unhealthy_nodes=self._nodes_with_unhealthy_devices,
         )
+        if may_preempt:
+            return found
+        return found._replace(changes=tuple(each for each in found.changes if not each.evicts))
 
     def _nodes_with_unhealthy_devices(self) -> set[str]:
         """Return the nodes that the job may use, and where a device of a kind that it requests has failed."""
@@ -229,6 +240,26 @@ def try_preempt_others(
     return Remedy(
         kind=Fix.PREEMPT_OTHERS, phrase=("run ganger schedule with --preempt-others",), evicts=evicted
     )
+
+
+def _fork_without_preemption(trial: Trial, kind: str, key: str) -> Trial:
+    """Fork the Trial, and give the waiting Pod or group the preemptionPolicy Never."""
+    state = trial.state
+    if (entity := waiting_entity(state, kind, key)) is None:
+        return trial
+
+    def never_preempting(record: Pod | Group) -> Raw:
+        manifest = trial.manifest_at(record.manifest)
+        return Raw(canonical_json({**manifest, "spec": {**manifest["spec"], "preemptionPolicy": "Never"}}))
+
+    events: list[Payload] = [
+        PodUpdated(key=pod.key, group=pod.group, node=None, object=never_preempting(pod))
+        for pod in state.pending_pods_of(entity)
+    ]
+    if not entity.is_pod:
+        leaves = (state.groups[each] for each in state.leaf_group_keys(entity.kind, entity.key))
+        events += (PodGroupUpdated(key=each.key, object=never_preempting(each)) for each in leaves)
+    return trial.fork().apply_events(events)
 
 
 def _fork_with_published_policy(original: Trial, goal: Entity) -> Trial:

@@ -101,13 +101,17 @@ class PodRole(NamedTuple):
 class CreationOrder(NamedTuple):
     """A controller's rule that creates the Pods of some roles (`later`) only when others are ready.
 
-    With `needs_only_node`, the other Pods only have to be bound. `way_out` says how to turn the rule off.
+    With `needs_only_node`, the other Pods only have to be bound. With `needs_end`, some have to succeed.
+    `way_out` says how to turn the rule off. `creator` is the role whose Pod creates the later Pods, if the
+    controller does not.
     """
 
     rule: str
     later: tuple[str, ...]
     way_out: str = ""
     needs_only_node: bool = False
+    needs_end: bool = False
+    creator: str = ""
 
 
 class GroupRequest(NamedTuple):

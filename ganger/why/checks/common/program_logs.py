@@ -31,7 +31,7 @@ from ganger.why.checks.common.operators import (
 )
 
 _OTHER_PROGRAMS: Final = re.compile(r"scheduler|autoscaler|karpenter|binder")
-_STALL_THRESHOLD_US: Final = 300 * SECOND
+STALL_THRESHOLD_US: Final = 300 * SECOND
 """The time without progress after which a job is stalled. A healthy program needs seconds."""
 
 
@@ -127,7 +127,7 @@ def _works_for_other_jobs(case: Case, program: ClusterComponent) -> bool:
     ):
         return False
     later = (
-        pod for pod in case.state.pods.values() if pod.created_us > case.now - waited + _STALL_THRESHOLD_US
+        pod for pod in case.state.pods.values() if pod.created_us > case.now - waited + STALL_THRESHOLD_US
     )
     # The owners of a namespace are looked up together, and those of the job's namespace are known already.
     nearest_first = sorted(later, key=lambda pod: pod.namespace != case.ref.namespace)
@@ -176,9 +176,11 @@ def _scheduler_and_autoscaler_pods(state: State) -> list[Pod]:
 def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
     """Return for how long the job has made no progress; 0 if that is a short time, or is not known.
 
-    Progress means that the job was created, was admitted, got a Pod, or first got the quoted message.
+    Progress means that the job was created, was admitted or resumed, got a Pod, or first got the quoted
+    message.
     """
     stamps = [metadata_of(part).get("creationTimestamp") for part in case.job.parts]
+    stamps += (((part.manifest or {}).get("status") or {}).get("startTime") for part in case.job.parts)
     stamps.append(condition_of(stored_workload_manifest(case) or {}, "Admitted").get("lastTransitionTime"))
     try:
         times = [parse_rfc3339(each) for each in stamps if isinstance(each, str)]
@@ -187,7 +189,7 @@ def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
     times += (max(pod.created_us, pod.started_us or 0) for pod in case.job.pods)
     times += (pod.deletion.at for pod in case.job.pods if pod.deletion)
     since = max([*times, said.since if said else 0])
-    return case.now - since if since and case.now - since > _STALL_THRESHOLD_US else 0
+    return case.now - since if since and case.now - since > STALL_THRESHOLD_US else 0
 
 
 def remedy_prefix_unless_stalled(

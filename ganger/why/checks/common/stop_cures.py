@@ -11,6 +11,7 @@ from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.interpreting.findings.stops import POD_LIMITS, Stop, StopCause, StopDetail, StopSign
 from ganger.interpreting.workloads.reporters import cluster_autoscaler, karpenter, kubelet
 from ganger.why.case.case import Case
+from ganger.why.checks.common.memory_limits import out_of_memory_remedy, spec_of_stopped_pod
 
 _FAILURES: Final = (
     StopCause.CONTAINER_FAILED,
@@ -145,7 +146,7 @@ def _against_failed_container(case: Case, stop: Stop) -> Remedy:
         return restart_rule_cure()
     container = f"container {stop.container}" if stop.container else "the failed container"
     if stop.detail == kubelet.OOM_KILLED:
-        return _cure(Fix.FIX_TEMPLATE, f"raise the memory limit of {container}")
+        return out_of_memory_remedy(spec_of_stopped_pod(case, stop), stop.container, container)
     text = f"read the log of {container}, and correct what it reports"
     pod = next((each for each in case.job.pods if each.uid == stop.pod_uid), None)
     if pod is None:

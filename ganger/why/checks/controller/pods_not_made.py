@@ -1,6 +1,7 @@
 """A job lacks Pods: its controller has not made them, or no operator serves its kind."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -11,7 +12,7 @@ from ganger.domain.state.gpu.job_records import LONGEST_JOB_BACKOFF_US
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.interpreting.workloads.jobs.reader import JobPart, is_active
+from ganger.interpreting.workloads.jobs.reader import JobPart, is_active, role_index
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.why.case.case import Case
@@ -32,6 +33,7 @@ from ganger.why.checks.common.operators import (
     has_no_status,
     is_operator_down,
     is_untouched_by_controller,
+    kubectl_logs_command,
     lacks_operator,
     with_operator_diagnosis,
 )
@@ -45,6 +47,7 @@ from ganger.why.checks.common.program_logs import (
     remedy_prefix_unless_stalled,
     time_without_progress_us,
 )
+from ganger.why.checks.controller.creation_delays import expected_delay
 
 
 class PodsNotCreatedCheck(Check):
@@ -52,8 +55,9 @@ class PodsNotCreatedCheck(Check):
 
     - `controller.notResumed`: Kueue has not resumed the job. Its Workload is admitted, is missing, or was not
       read.
-    - `controller.podsNotMade`: Pods are missing for no known cause. Wait if the controller creates its Pods
-      in order, or is replacing Pods. Otherwise check the operator. See docs/reference/kinds.md#operators.
+    - `controller.podsNotMade`: Pods are missing for no known cause. The status is `waits` while the
+      controller waits for earlier Pods or replaces Pods, and for five minutes after the job's last progress.
+      Then check the operator, or the driver for Spark's executors. See docs/reference/kinds.md#operators.
     """
 
     codes = (Code.CONTROLLER_PODS_NOT_MADE, Code.CONTROLLER_NOT_RESUMED, Code.CONTROLLER_WARNS)
@@ -72,18 +76,14 @@ class PodsNotCreatedCheck(Check):
             if facts.suspended and is_suspended_by_queue(case, part):
                 yield _not_resumed_by_kueue_finding(case, part)
                 return
-        assert top.reader is not None
-        missing, controller = (
-            sum(role.number for role in job.missing),
-            top.reader.controller,
-        )
-        delay = next(_normal_delay_reasons(case), None)
+        missing = sum(role.number for role in job.missing)
+        creator = _creator_of_missing_pods(case)
         roles = ", ".join(count_noun(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else count_noun(missing, "Pod")
         summary = (
             f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'does', 'do')} not exist",
         )
-        not_made = (f"{controller} has not created {lacks}",)
+        not_made = (f"{creator.name} has not created {lacks}",)
         if complaint := current_complaint_of_controller(case):
             reports, said = complaint
             heed = replace(
@@ -111,25 +111,70 @@ class PodsNotCreatedCheck(Check):
                 remedies=(Remedy(kind=Fix.WAIT, phrase=("wait until the kubelet has stopped ", *names)),),
             )
             return
-        why: list[Phrase] = (
-            [(delay,)] if delay else _controller_progress_clauses(case, top.reader.makes_first)
-        )
-        if delay is not None and (probe := last_readiness_failure(case)):
-            why.append(probe[0])
-            warning = probe[1]
         finding = Finding(
             code=Code.CONTROLLER_PODS_NOT_MADE,
-            status=Effect.BLOCKS if delay is None else Effect.WAITS,
+            status=Effect.BLOCKS,
             summary=summary,
-            clauses=(not_made, *why),
+            clauses=(not_made,),
             said=warning,
-            remedies=(check_program_runs_remedy(case, component_for_stage(case, Stage.CONTROLLER)),)
-            if delay is None
-            else (),
         )
-        if delay is None:
-            finding = with_operator_diagnosis(case, finding)
-        yield finding if finding.clauses[1:] else _without_known_cause(case, finding)
+        yield _explain_missing_pods(case, finding, creator)
+
+
+class _Creator(NamedTuple):
+    """The program that creates a job's missing Pods. `pod` is set if that is one of the job's own Pods."""
+
+    name: str
+    pod: Ref | None = None
+
+
+def _creator_of_missing_pods(case: Case) -> _Creator:
+    for _, facts in unfinished_job_objects(case):
+        if facts.order is None or not facts.order.creator:
+            continue
+        for pod in case.job.bound:
+            index = role_index(facts.roles, pod)
+            if index is not None and facts.roles[index].name == facts.order.creator:
+                return _Creator(f"the {facts.order.creator}", Ref.parse(pod.subject))
+    reader = case.job.parts[0].reader
+    assert reader is not None
+    return _Creator(reader.controller)
+
+
+def _explain_missing_pods(case: Case, finding: Finding, creator: _Creator) -> Finding:
+    """Add to `finding` the delay that is expected, or else what is known about the creator of the Pods."""
+    delay = expected_delay(case)
+    if creator.pod is not None:
+        return _with_own_creator(finding, creator.pod, delay)
+    if delay is not None:
+        waiting = replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, (delay,)))
+        if (probe := last_readiness_failure(case)) is None:
+            return waiting
+        return replace(waiting, clauses=(*waiting.clauses, probe[0]), said=probe[1])
+    controller = component_for_stage(case, Stage.CONTROLLER)
+    if _is_starting(case):
+        starting = ("it is starting: its last progress was at most 5 minutes ago",)
+        later = check_program_runs_remedy(case, controller, remedy_prefix_unless_stalled(case))
+        return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, starting), remedies=(later,))
+    clauses = (*finding.clauses, *_controller_progress_clauses(case))
+    finding = replace(finding, clauses=clauses, remedies=(check_program_runs_remedy(case, controller),))
+    finding = with_operator_diagnosis(case, finding)
+    return finding if finding.clauses[1:] else _without_known_cause(case, finding)
+
+
+def _with_own_creator(finding: Finding, pod: Ref, delay: str | None) -> Finding:
+    """Point to the job's own Pod that creates the others. The operator has done its part."""
+    phrase = ("if that lasts, " if delay else "", "read in the log of ", pod, " why it creates no Pods")
+    read_log = Remedy(kind=Fix.READ_LOGS, phrase=phrase, commands=(kubectl_logs_command(pod),))
+    why: Phrase = (delay,) if delay else (pod, " has run for more than 5 minutes")
+    status = Effect.WAITS if delay else Effect.BLOCKS
+    return replace(finding, status=status, clauses=(*finding.clauses, why), remedies=(read_log,))
+
+
+def _is_starting(case: Case) -> bool:
+    """Return True if the job has just made progress, and nothing shows that its operator is out of order."""
+    is_operator_absent = is_untouched_by_controller(case) and lacks_operator(case)
+    return not (time_without_progress_us(case) or is_operator_absent or is_operator_down(case))
 
 
 def _without_known_cause(case: Case, finding: Finding) -> Finding:
@@ -147,24 +192,15 @@ def _without_known_cause(case: Case, finding: Finding) -> Finding:
     return replace(finding, clauses=(*clauses, backoff), remedies=tuple(later), is_unmodelled=True)
 
 
-def _controller_progress_clauses(case: Case, group: str) -> list[Phrase]:
+def _controller_progress_clauses(case: Case) -> list[Phrase]:
     """Return a clause if the controller never handled the job, or has not created its group object yet."""
     top = case.job.parts[0]
     if is_untouched_by_controller(case):
         return [(top.ref, " has no status, so no controller seems to have handled it")]
+    group = top.reader.makes_first if top.reader else ""
     if group and not case.job.groups and not case.job.pods:
         return [(f"it creates Pods only for a {group}, and the job has none, or that was not read",)]
     return []
-
-
-def _normal_delay_reasons(case: Case) -> Iterator[str]:
-    """Yield the reasons for which a healthy controller delays the creation of Pods."""
-    job = case.job
-    for _, facts in unfinished_job_objects(case):
-        if facts.order and (job.pending or (job.bound and not facts.order.needs_only_node)):
-            yield facts.order.rule
-    if failed := sum(pod.phase == "Failed" for pod in job.pods):
-        yield f"{count_noun(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
 
 
 def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:

@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 from typing import Any
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.creation.refusals import CreationRefusal
 from ganger.interpreting.workloads.jobs.readers.job_set import FOLLOWERS, is_follower_pod_refusal
@@ -15,7 +16,13 @@ from ganger.interpreting.workloads.read_kinds.policies import (
     WEBHOOK_CONFIGURATIONS,
 )
 from ganger.why.case.case import Case
-from ganger.why.checks.common.program_logs import heed_message_or_read_log
+from ganger.why.checks.common.job_parts import unfinished_job_objects
+from ganger.why.checks.common.program_logs import (
+    component_for_stage,
+    heed_message_or_read_log,
+    read_program_log_remedy,
+    time_without_progress_us,
+)
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
@@ -30,7 +37,8 @@ class RefusedByWebhookCheck(CreationCheck):
     """A webhook or an admission policy refuses a Pod. Only an Event can show that.
 
     - `creation.webhookFailed`: The API server could not call an admission webhook.
-    - `creation.webhookDenied`: An admission webhook denied the Pod.
+    - `creation.webhookDenied`: An admission webhook denied the Pod. JobSet's webhook denies the other Pods
+      of a Job until its first Pod has a node. Five minutes later, that refusal is a cause.
     - `creation.policyDenied`: A ValidatingAdmissionPolicy denied the Pod.
 
     A refusal is over once its webhook, policy or binding is deleted.
@@ -43,7 +51,13 @@ class RefusedByWebhookCheck(CreationCheck):
         if (refusal := self.reported_refusal(case)) is None:
             return
         if is_follower_pod_refusal(refusal.said.message):
-            if case.forked_at is None:
+            if case.forked_at is not None:
+                return
+            if _have_leaders_long_had_nodes(case):
+                yield creation_refused_finding(
+                    case, refusal.code, None, [_follower_objection(case, refusal)], refusal
+                )
+            else:
                 yield Finding(
                     code=refusal.code,
                     status=Effect.WAITS,
@@ -55,6 +69,42 @@ class RefusedByWebhookCheck(CreationCheck):
             yield from awaits_controller_retry_findings(case, refusal)
         else:
             yield creation_refused_finding(case, refusal.code, None, [_objection(case, refusal)], refusal)
+
+
+def _have_leaders_long_had_nodes(case: Case) -> bool:
+    """Return True if each Job of a JobSet has a Pod on a node, and nothing has happened for minutes."""
+    jobs = {part.ref.name for part, _ in unfinished_job_objects(case) if part.ref.kind == "Job"}
+    led = {_without_suffix(_without_suffix(pod.name)) for pod in case.job.bound}
+    return jobs <= led and not case.job.pending and bool(time_without_progress_us(case))
+
+
+def _follower_objection(case: Case, refusal: CreationRefusal) -> Objection:
+    """Explain why JobSet's webhook goes on refusing the Pods that follow a Job's first Pod.
+
+    It needs exactly one Pod named `JOB-0-…` that is not being deleted, and counts failed Pods.
+    Source: JobSet's pod webhook, leaderPodForFollower.
+    """
+    denies = (f"the webhook {refusal.name} still denies them, although the first Pod has a node",)
+    leaders = {name for pod in case.job.bound if (name := _without_suffix(pod.name)).endswith("-0")}
+    failed = (pod for pod in case.job.pods if pod.phase == "Failed" and pod.deletion is None)
+    old = [Ref.parse(pod.subject) for pod in failed if _without_suffix(pod.name) in leaders]
+    if not old:
+        return Objection(
+            (denies,), (read_program_log_remedy(case, component_for_stage(case, Stage.CREATION)),)
+        )
+    names = join_first_few((each,) for each in old)
+    delete = Remedy(
+        kind=Fix.DELETE_MEMBERS,
+        phrase=("delete the failed ", *names),
+        commands=tuple(kubectl_on_object("delete", each) for each in old),
+    )
+    return Objection(
+        (denies, ("it needs exactly one first Pod, and also counts the failed ", *names)), (delete,)
+    )
+
+
+def _without_suffix(name: str) -> str:
+    return name.rpartition("-")[0]
 
 
 def is_refuser_gone(case: Case, refusal: CreationRefusal) -> bool:

@@ -8,13 +8,15 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.reporters.kai import EVICT
-from ganger.why.case.case import Case
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.binding.kai_binder import kai_last_start_time, kai_pod_groups
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
+from ganger.why.checks.common.program_logs import time_without_progress_us
 from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses
 from ganger.why.checks.started import enough_pods_are_bound
+from ganger.worker.object_views import record_of
 
 
 class PausedOrFutilePreemptionCheck(Check):
@@ -50,6 +52,19 @@ def is_preemption_paused(case: Case) -> bool:
 
 def is_preemption_withheld(case: Case) -> bool:
     return is_preemption_paused(case) or parse_binding_refusal(case.cached(_preemption_message)) is not None
+
+
+def is_preemption_overdue(case: Case) -> bool:
+    """Return True if the job's scheduler could have preempted for minutes, and has not.
+
+    A copy has the same scheduler, so no test of a remedy may rely on a preemption then.
+    """
+    real = case.original or case
+    if real.ref.kind in SCHEDULED_KINDS and record_of(real.state, real.ref.kind, real.ref.key) is None:
+        return False
+    if not real.job.pending or not time_without_progress_us(real):
+        return False
+    return real.unit is not None and real.unit.preempts_only_in_dry_run
 
 
 def _preemption_pause_end(case: Case) -> str | None:

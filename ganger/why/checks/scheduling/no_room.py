@@ -19,7 +19,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.scheduling.evictions import is_preemption_withheld
+from ganger.why.checks.scheduling.evictions import is_preemption_overdue, is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
 from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
 from ganger.why.checks.scheduling.unplaced_pods import (
@@ -53,7 +53,9 @@ class PodsDoNotFitCheck(Check):
     - `scheduling.plugin`: A plugin of another package refuses the Pods. See docs/plugins.md.
     - `scheduling.error`: The attempt ended with an error, which free resources would not fix. If the Pods
       fit, read the scheduler's log.
-    - `scheduling.preemption`: The Pods fit once Pods of lower priority have been preempted.
+    - `scheduling.preemption`: The Pods fit once Pods of lower priority have been preempted. In an observed
+      cluster, a Pod must be nominated or a victim must be ending. Otherwise the job lacks capacity, and the
+      answer says that its scheduler has not preempted. After five minutes, no remedy relies on a preemption.
     """
 
     codes = (
@@ -89,7 +91,10 @@ class PodsDoNotFitCheck(Check):
         if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
             summary = pods_summary_phrase(case, number, "cannot be scheduled", "cannot be scheduled")
-        elif _waits_for_preemption(unit):
+        elif _would_preempt(unit) and not _may_count_on_preemption(case, unit):
+            lower = f"{count_noun(len(victims), 'Pod')} of lower priority"
+            clauses = ((f"{unit.scheduler} has not preempted, although it would fit without {lower}",),)
+        elif _would_preempt(unit):
             code, status = Code.SCHEDULING_PREEMPTION, Effect.WAITS
             summary = pods_summary_phrase(case, number, "waits for a preemption", "wait for a preemption")
             which = " of lower priority" if _victims_have_lower_priority(unit, victims) else ""
@@ -171,7 +176,12 @@ def _victims_have_lower_priority(unit: SchedulingUnit, victims: Iterable[str]) -
     return all(pod.spec.priority < entity.priority for pod in pods)
 
 
-def _waits_for_preemption(unit: SchedulingUnit) -> bool:
+def _may_count_on_preemption(case: Case, unit: SchedulingUnit) -> bool:
+    """Return True if the preemption has begun. On a copy, it is enough that it can be expected."""
+    return not (is_preemption_overdue(case) if unit.is_fork else unit.preempts_only_in_dry_run)
+
+
+def _would_preempt(unit: SchedulingUnit) -> bool:
     if unit.is_scheduled_by_ganger:
         return unit.entity is not None and unit.entity.verdict is LastOutcome.WAITING
     return unit.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION

@@ -12,12 +12,13 @@ from ganger.domain.objects import Pod
 from ganger.interpreting.describing.stop_words import RESTARTED_BY_RULE, describe_stop
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl
-from ganger.interpreting.findings.finding import Effect, Finding, Fix
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.findings.stops import OWN_FAILURES, Stop
 from ganger.interpreting.workloads.read_kinds.events import events_about
 from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.first_failure import first_failure, is_member_still_down, name_first_pod
+from ganger.why.checks.common.memory_limits import out_of_memory_remedy
 from ganger.why.checks.common.pod_faults import (
     PodFault,
     describe_pod_count,
@@ -72,10 +73,9 @@ class CrashAtStartCheck(StartupCheck):
         quote = stuck.quote_kubelet(container.waits or ended.reason, ended.message or container.message)
         events = events_about(case.state, stuck.pod.namespace, stuck.pod.uid, with_notes=True)
         if ended.reason == kubelet.OOM_KILLED:
-            why, remedy = (
-                "ran out of memory (OOMKilled)",
-                untested_remedy(Fix.FIX_TEMPLATE, f"raise the memory limit of {name}"),
-            )
+            why = "ran out of memory (OOMKilled)"
+            spec = case.manifests_at([stuck.pod.manifest])[stuck.pod.manifest]["spec"]
+            remedy: tuple[Remedy, ...] = (out_of_memory_remedy(spec, container.name, name),)
         elif hook := kubelet.find_post_start_failure(events):
             why, quote = "was ended, since a postStart hook failed", hook
             remedy = untested_remedy(Fix.FIX_TEMPLATE, "correct the postStart hook")

@@ -272,7 +272,9 @@ def _pod_naming(name: str, job: ManifestSection) -> PodNaming:
 def _creation_order(whole: ManifestSection, replicated: Sequence[ManifestSection]) -> CreationOrder | None:
     rule = "each replicated job is created when those before it are ready"
     if later := tuple(each.text("name") for each in replicated if each.items_of("dependsOn")):
-        return CreationOrder(f"{rule} (dependsOn)", later, "without dependsOn")
+        awaited = {one.text("status") for each in replicated for one in each.items_of("dependsOn")}
+        needs_end = "Complete" in awaited
+        return CreationOrder(f"{rule} (dependsOn)", later, "without dependsOn", needs_end=needs_end)
     if whole.at("spec", "startupPolicy").text("startupPolicyOrder") == "InOrder":
         later = tuple(each.text("name") for each in replicated[1:])
         return CreationOrder(rule, later, "with startupPolicyOrder: AnyOrder")

@@ -200,7 +200,9 @@ class SparkApplicationReader(JobReader):
             if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried
             else None,
             other_gang="spec.batchScheduler" if spec.text("batchScheduler") else "",
-            order=CreationOrder("the driver creates the executors when it runs", ("executor",)),
+            order=CreationOrder(
+                "the driver creates the executors when it runs", ("executor",), creator="driver"
+            ),
             operator_status=OperatorStatus(OperatorProgress.WAITS, retry, state_report)
             if is_retried
             else None,
