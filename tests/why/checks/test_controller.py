@@ -56,7 +56,7 @@ LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00
         ([CRON], "noJobYet", "waits", False),
         ([batch_job(managedBy="kueue.x-k8s.io/multikueue")], "managedElsewhere", "unknown", None),
         ([batch_job()], "podsNotRead", "unknown", None),
-        ([batch_job(), pod("other", FLOW | {"kind": "Other"})], "podsNotMade", "blocks", False),
+        ([batch_job(), pod("other", FLOW | {"kind": "Other"})], "podsNotMade", "waits", False),
         ([ORDERED, pod("train-0", ORDERED)], "podsNotMade", "waits", False),
     ],
 )

@@ -99,7 +99,7 @@ def test_the_member_that_ran_out_of_memory_leads(kind, fate, ran, delay):
     line = headline_of(told).line
     assert told.stops[0].pod == "train-2"
     assert "out of memory" in line or "OOMKilled" in line
-    assert told.would_help[0].change.startswith("raise the memory limit")
+    assert told.would_help[0].change.startswith("request as much memory as the Pod uses")
     assert pods_in_log_commands(told) <= {"train-2"}
 
 

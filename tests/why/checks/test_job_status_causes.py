@@ -119,7 +119,7 @@ def test_an_unknown_warning_is_the_cause_unless_a_pod_is_newer():
     next(each for each in objects if each["kind"] == "Pod")["metadata"]["creationTimestamp"] = (
         "2026-12-26T03:40:00Z"
     )
-    assert codes(answer(objects, subject))[0] == ("controller.podsNotMade", "blocks")
+    assert codes(answer(objects, subject))[0] == ("controller.podsNotMade", "waits")
 
 
 def test_a_pod_beyond_its_grace_period_blocks_the_restart():

@@ -54,7 +54,7 @@ def test_a_ray_job_is_lost_with_its_head():
     told = answer(objects, RAY_JOB, forks=1)
     assert (told.started, codes(told)[0]) == (False, ("controller.jobLost", "blocks"))
     assert "16 GPUs idle" in told.findings[0].text
-    assert "raise the memory limit" in told.would_help[0].change
+    assert "container main has no memory limit" in told.would_help[0].change
     with case_of(objects, RAY_JOB) as case:
         assert len(unstarted_jobs(case.cluster, case.state, case.now, "lab")) == 1
 

@@ -63,7 +63,7 @@ def fits_nowhere(pod):
 def installed(name, *states, replicas=None):
     """Return a Deployment in the namespace `x9-system`, with a Pod in each of `states`."""
     replicas = len(states) if replicas is None else replicas
-    spec = spec_of(restartPolicy="Always")
+    spec = spec_of(limits={"memory": "1Mi"}, restartPolicy="Always")
     fields = {"replicas": replicas, "template": {"spec": spec}, "status": {"replicas": replicas}}
     deployment = new_job("Deployment", name, **fields)
     replica_set = new_job("ReplicaSet", f"{name}-5d", by=deployment, **fields)

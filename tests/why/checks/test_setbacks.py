@@ -379,7 +379,7 @@ def test_a_refused_binding_is_read_from_the_condition(others):
     assert not proved(told)
 
 
-@pytest.mark.parametrize(("until", "code"), [("00:02:00", "preemptionPaused"), ("00:00:30", "preemption")])
+@pytest.mark.parametrize(("until", "code"), [("00:02:00", "preemptionPaused"), ("00:00:30", "resources")])
 def test_preemption_pause_is_read_from_event_until_it_expires(until, code):
     waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
     waiting["metadata"]["uid"] = "uid-p"
@@ -398,7 +398,8 @@ def test_preemption_pause_is_read_from_event_until_it_expires(until, code):
     low = pod("low", gpu=8, node="n1", priority=0)
     told = assert_short(answer([node("n1", gpu=8), low, waiting, event], "Pod/default/p"))
     assert list(texts(told)) == [code]
-    assert (told.verdict == "Unschedulable") is (code == "preemptionPaused")
+    assert told.verdict == "Unschedulable"
+    assert ("has not preempted" in told.findings[0].text) is (code == "resources")
 
 
 # Any failure

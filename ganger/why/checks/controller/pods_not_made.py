@@ -152,14 +152,15 @@ def _explain_missing_pods(case: Case, finding: Finding, creator: _Creator) -> Fi
             return waiting
         return replace(waiting, clauses=(*waiting.clauses, probe[0]), said=probe[1])
     controller = component_for_stage(case, Stage.CONTROLLER)
-    if _is_starting(case):
-        starting = ("it is starting: its last progress was at most 5 minutes ago",)
-        later = check_program_runs_remedy(case, controller, remedy_prefix_unless_stalled(case))
-        return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, starting), remedies=(later,))
     clauses = (*finding.clauses, *_controller_progress_clauses(case))
-    finding = replace(finding, clauses=clauses, remedies=(check_program_runs_remedy(case, controller),))
-    finding = with_operator_diagnosis(case, finding)
-    return finding if finding.clauses[1:] else _without_known_cause(case, finding)
+    if not _is_starting(case):
+        check = check_program_runs_remedy(case, controller)
+        finding = with_operator_diagnosis(case, replace(finding, clauses=clauses, remedies=(check,)))
+        return finding if finding.clauses[1:] else _without_known_cause(case, finding)
+    starting = ("it is starting: its last progress was at most 5 minutes ago",)
+    check = check_program_runs_remedy(case, controller, remedy_prefix_unless_stalled(case))
+    finding = replace(finding, status=Effect.WAITS, clauses=(*clauses, starting), remedies=(check,))
+    return with_operator_diagnosis(case, finding) if is_untouched_by_controller(case) else finding
 
 
 def _with_own_creator(finding: Finding, pod: Ref, delay: str | None) -> Finding:
