@@ -3,12 +3,13 @@
 import pytest
 
 from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, new_job, owned, pod, replicated
 from support.questions.asking import case_of, codes
 from support.questions.creating import CREATED, spec_of, thing
-from support.running.observed import refused
+from support.running.observed import added, observed, refused
 
 LONG = 1200
 
@@ -22,6 +23,13 @@ def ask(objects, seconds=LONG):
     with case_of([NODE, *objects], f"{objects[0]['kind']}/team/train") as case:
         now = parse_rfc3339(after(seconds))
         return why_job(case.cluster, case.ref, now=now, budget=SearchBudget(200))
+
+
+def ask_log(folder, changes, seconds=LONG):
+    """Ask about the first object of a watch."""
+    ref = Ref(changes[0]["object"]["kind"], "team", "train")
+    with observed(folder, [*added(NODE, OTHER), *changes]) as cluster:
+        return why_job(cluster, ref, now=parse_rfc3339(after(seconds)), budget=SearchBudget(200))
 
 
 def advice(told):
@@ -131,6 +139,13 @@ def test_missing_pods_are_expected_for_five_minutes_after_the_last_progress(obje
     assert status == "waits" or "is created when" not in told.findings[0].text
 
 
+@pytest.mark.parametrize(("seconds", "status"), [(LONG + 1, "waits"), (2 * LONG, "blocks")])
+def test_a_log_knows_when_a_slow_leader_began_to_run(tmp_path, seconds, status):
+    pulling = leader() | {"status": {"phase": "Pending", "startTime": CREATED}}
+    changes = [*added(ORDERED, pulling), {"type": "MODIFIED", "object": leader(seconds=LONG)}]
+    assert codes(ask_log(tmp_path, changes, seconds))[0] == ("controller.podsNotMade", status)
+
+
 def test_a_job_may_wait_long_for_the_end_of_an_earlier_role():
     awaited = [{"name": "a", "status": "Complete"}]
     job = new_job("JobSet", replicatedJobs=[replicated("a", 1, 1), replicated("b", 1, 1, dependsOn=awaited)])
@@ -165,6 +180,12 @@ def test_the_refusal_of_followers_is_the_cause_long_after_their_leader_got_a_nod
 FAILED = batch_job(backoffLimit=0, status=condition("Failed", "BackoffLimitExceeded"))
 
 
+def out_of_memory(job, spec):
+    ended = {"exitCode": 137, "reason": "OOMKilled", "startedAt": CREATED, "finishedAt": CREATED}
+    status = {"phase": "Failed", "containerStatuses": [{"name": "main", "state": {"terminated": ended}}]}
+    return owned(thing("Pod", "train-0", spec=spec | {"nodeName": "n"}, status=status), job)
+
+
 @pytest.mark.parametrize("job", [FAILED, batch_job()], ids=["failed", "retrying"])
 @pytest.mark.parametrize(
     ("spec", "expected"),
@@ -175,10 +196,15 @@ FAILED = batch_job(backoffLimit=0, status=condition("Failed", "BackoffLimitExcee
     ],
 )
 def test_the_remedy_for_oom_fits_the_limits_of_the_pod(job, spec, expected):
-    ended = {"exitCode": 137, "reason": "OOMKilled", "startedAt": CREATED, "finishedAt": CREATED}
-    status = {"phase": "Failed", "containerStatuses": [{"name": "main", "state": {"terminated": ended}}]}
-    killed = owned(thing("Pod", "train-0", spec=spec | {"nodeName": "n"}, status=status), job)
-    assert expected in advice(ask([job, killed], 1))
+    assert expected in advice(ask([job, out_of_memory(job, spec)], 1))
+
+
+def test_the_limits_of_a_deleted_pod_are_read_from_the_log(tmp_path):
+    killed = out_of_memory(FAILED, spec_of({"memory": "1Gi"}))
+    running = killed | {"status": {"phase": "Running", "startTime": CREATED}}
+    ends = [("MODIFIED", killed), ("MODIFIED", FAILED), ("DELETED", killed)]
+    changes = [*added(batch_job(backoffLimit=0), running), *({"type": how, "object": it} for how, it in ends)]
+    assert "container main has no memory limit" in advice(ask_log(tmp_path, changes))
 
 
 @pytest.mark.parametrize("is_gone", [True, False])
