@@ -12,7 +12,15 @@ from msgspec.structs import replace
 from ganger.changes.deleted_jobs import deleted_jobs
 from ganger.changes.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 from ganger.changes.past_harm import PastHarm
-from ganger.changes.period import ExaminedPeriod, case_at_end, notes_on, period_until, unrecorded_parts
+from ganger.changes.period import (
+    ExaminedPeriod,
+    case_at_end,
+    gaps_of_pods,
+    notes_on,
+    period_until,
+    unrecorded_parts,
+    was_made_in,
+)
 from ganger.changes.stopped_jobs import stopped_jobs
 from ganger.changes.stuck_jobs import StuckJobs
 from ganger.changes.tested_changes import can_be_judged
@@ -77,6 +85,12 @@ class _Account:
         if self.is_suspect or search.was_cut_short or skipped_events():
             return False
         if any(change.identity in search.admission_doubts for change in self.operation.changes):
+            return False
+        if any(
+            each.may_be_hurt_by(self.operation) for each in (*search.undecided, *search.undecided_earlier)
+        ):
+            return False
+        if any(was_made_in(gap, self.operation) for gap in search.gaps_of_pods):
             return False
         return can_be_judged(self.operation, search.refusing_namespaces)
 
@@ -163,6 +177,7 @@ class ChangesSearch:
         with skipping_damage(), keeping_skips_in(self._skipped):
             operations = _read_operations(self._end, self._oldest_change_time(), search)
             found = self._found = _Found(self._period_of(operations), operations, [])
+            search.gaps_of_pods = gaps_of_pods(found.period)
             for victim in _find_victims(found.period, operations, search):
                 found.victims.append(victim)
             search.was_cut_short = any(search.unexamined()) and search.is_late()

@@ -5,7 +5,8 @@ from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.events import NotWatched
-from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.history.gaps import describe_gaps, describe_gaps_at, gaps_between
 from ganger.history.lasting_changes import may_hide_changes
 from ganger.history.recent_versions import is_dump
@@ -14,6 +15,7 @@ from ganger.history.times.moments import Moment, log_start_time
 from ganger.history.times.present import default_period_end, present_time, recorder_stop_time
 from ganger.interpreting.describing.event_summaries import describe_watch_gap
 from ganger.interpreting.findings.changes import Operation
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.why.case.case import NO_JOB, Case
 from ganger.worker.cluster import Cluster
 
@@ -90,6 +92,17 @@ def notes_on(period: ExaminedPeriod) -> Iterator[str]:
         yield f"The record begins at {rfc3339(begins)}."
     harmless = (gap for gap in _gaps_in(period) if not may_hide_changes(gap, end.now))
     yield from describe_gaps([gap for gap in harmless if gap.cause != "listing"])
+
+
+def gaps_of_pods(period: ExaminedPeriod) -> list[NotWatched]:
+    """Return the gaps of a period in which Pods were not watched."""
+    return [gap for gap in _gaps_in(period) if POD.plural in gap.kinds]
+
+
+def was_made_in(gap: NotWatched, operation: Operation) -> bool:
+    """Whether an operation has a change in a gap. The changes of a gap are logged just after its end."""
+    end = LATEST if gap.until is None else gap.until + LOG_DELAY_US
+    return any(gap.since <= change.at <= end for change in operation.changes)
 
 
 def _gaps_in(period: ExaminedPeriod) -> list[NotWatched]:

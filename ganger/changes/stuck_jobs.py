@@ -10,11 +10,11 @@ from functools import cached_property, partial
 from itertools import pairwise
 from typing import Final, NamedTuple, TypeVar
 
-from ganger.audit.reexamination import TimeToExamine, needs_of_job, times_to_examine
+from ganger.audit.reexamination import JobNeeds, TimeToExamine, needs_of_job, times_to_examine
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
-from ganger.changes.victims import HarmSearch, Victim
+from ganger.changes.victims import HarmSearch, UndecidedJob, Victim
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.phrase import Phrase, Ref
@@ -79,7 +79,8 @@ class _Verdict(NamedTuple):
     job: Ref
     lacks_room: bool
     """Whether it waits for nodes or quota that other jobs will free."""
-    is_undecided: bool
+    needs_if_undecided: JobNeeds | None
+    """What the job depends on, if ganger cannot tell whether it can start."""
     cause: Phrase | None = None
     detail: Phrase = ()
     needs_repair: bool = False
@@ -142,8 +143,8 @@ class StuckJobs:
         verdict = examined.verdict
         if verdict.lacks_room:
             self.waiting.append(WaitingJob(job, examined.case.state, examined.findings))
-        if verdict.is_undecided:
-            self._search.undecided.append(job)
+        if needs := verdict.needs_if_undecided:
+            self._search.undecided.append(UndecidedJob(job, self._period.end.now, needs))
         if not self._is_new(verdict, self._period.end.now):
             return None
         return self._add(_blame(examined, JobHarm.CANNOT_START, self._search))
@@ -166,6 +167,8 @@ class StuckJobs:
             for verdict in moment.verdicts():
                 if verdict.lacks_room and verdict.job not in still_waiting:
                     self._search.ended_waits[verdict.job.key] = None
+                if needs := verdict.needs_if_undecided:
+                    self._search.undecided_earlier.append(UndecidedJob(verdict.job, now, needs))
                 if self._is_new(verdict, now) and (victim := self._add(moment.blame(verdict.job))):
                     yield victim
 
@@ -302,7 +305,8 @@ def _examine(many: ManyJobs, job: Ref) -> _Examined | None:
     if prospect is None:
         return None
     lacks_room = prospect.outlook is Outlook.WAITING and any(each.needs_change for each in findings)
-    verdict = _Verdict(job, lacks_room, is_undecided=prospect.outlook is Outlook.UNKNOWN)
+    is_undecided = prospect.outlook is Outlook.UNKNOWN
+    verdict = _Verdict(job, lacks_room, case.cached(needs_of_job) if is_undecided else None)
     is_rejected = was_rejected_by_check(case)
     if is_rejected or prospect.outlook is Outlook.STUCK:
         verdict = verdict._replace(

@@ -5,10 +5,13 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, TypeAlias, TypeVar
 
+from ganger.audit.reexamination import JobNeeds
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.domain.events import NotWatched
 from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.times import LATEST
 from ganger.domain.kube.wording import first_few
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.changes import Blame, Change, Operation
@@ -43,6 +46,18 @@ class Victim(NamedTuple):
         return Blame() if self.untested is None or self.operations else self.untested
 
 
+class UndecidedJob(NamedTuple):
+    """A job of which ganger cannot tell whether it could start at the time `at`."""
+
+    job: Ref
+    at: int
+    needs: JobNeeds
+
+    def may_be_hurt_by(self, operation: Operation) -> bool:
+        in_effect = (each for each in operation.changes if each.at <= self.at < (each.taken_back or LATEST))
+        return any(map(self.needs.is_concerned_by, in_effect))
+
+
 class HarmSearch:
     """What the parts of one search share: the reader, the deadline, and the list of what is unexamined."""
 
@@ -58,10 +73,12 @@ class HarmSearch:
         self.on_progress = on_progress
         self.past = past or PastHarm(max_bytes=0)
         self.sentences: list[str] = []
-        self.undecided: list[Ref] = []
+        self.undecided: list[UndecidedJob] = []
+        self.undecided_earlier: list[UndecidedJob] = []
         self.refusing_namespaces: set[str] = set()
         self.admission_doubts: dict[Hashable, str] = {}
         """By the identity of a change: a sentence about the next runs on which its effect is not known."""
+        self.gaps_of_pods: Sequence[NotWatched] = ()
         self.was_cut_short = False
         self.unrepeated_preemptions: dict[str, None] = {}
         self.ended_waits: dict[str, None] = {}
@@ -113,6 +130,10 @@ class HarmSearch:
         if self.ended_waits:
             jobs = first_few(list(self.ended_waits))
             yield f"The earlier waits of {jobs} were not tested. To test a wait, end the period within it."
-        if self.undecided:
-            jobs = first_few([job.key for job in self.undecided])
+        undecided = [each.job.key for each in self.undecided]
+        if undecided:
+            jobs = first_few(undecided)
             yield f"ganger cannot tell whether {jobs} can start, so it blames no change; ask `ganger why`."
+        if earlier := [each.job.key for each in self.undecided_earlier if each.job.key not in undecided]:
+            jobs = first_few(list(dict.fromkeys(earlier)))
+            yield f"ganger cannot tell whether {jobs} could start earlier in the period."

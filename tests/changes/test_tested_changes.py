@@ -4,6 +4,8 @@ import pytest
 
 from ganger.changes.listing import list_changes
 from ganger.changes.wording import ChangesWording
+from ganger.domain.events import NotWatched
+from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import node, pod
 from support.questions.creating import thing
 from support.running.changing_cluster import ChangingCluster
@@ -42,6 +44,20 @@ def test_change_counts_as_tested_only_if_a_trial_shows_its_effect(sqlite_store, 
     assert (answer.any_hurt, answer.unexamined) == (False, ())
     headline = ChangesWording(answer).headline()
     assert ("no harm found" in headline, "not tested" in headline) == (is_tested, not is_tested)
+
+
+@pytest.mark.parametrize(("kind", "is_tested"), [("pods", False), ("resourcequotas", True)])
+def test_change_is_not_tested_if_pods_were_not_watched_at_its_time(sqlite_store, kind, is_tested):
+    record = ChangingCluster(sqlite_store, node("n1"))
+    since = record.clock.now() + 30 * SECOND
+    record.put(node("n1", labels={"owner": "ops"}))
+    record.wait(30 * SECOND)
+    gap = NotWatched(cause="unreachable", kinds=(kind,), since=since, until=record.clock.now())
+    record.cluster.append_observed([gap])
+    record.put(thing("ServiceAccount", "bot"))
+
+    answer = list_changes(record.cluster, with_harmless=True)
+    assert [each.tested for each in answer.operations] == [is_tested, True]
 
 
 def test_no_change_counts_as_tested_after_the_deadline(sqlite_store):
