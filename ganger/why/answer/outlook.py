@@ -95,6 +95,8 @@ def with_figures_of_headlines(case: Case, findings: Sequence[Finding]) -> Sequen
 
 def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prospect) -> list[Finding]:
     """Return the findings to show. A job that cannot start gets its lasting cause instead of today's."""
+    if prospect.is_behind_doubt and prospect.outlook is Outlook.STUCK:
+        findings = _with_later_cause_first(findings, prospect)
     if not (prospect.is_tested and prospect.outlook is Outlook.STUCK and findings[0].is_blocking):
         return list(findings)
     if prospect.remains is None:
@@ -124,6 +126,14 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
 
     others = (replace(each, is_detail=passes(each)) for each in findings if each is not counterpart)
     return [replace(lasting, status=Effect.BLOCKS, ends_with=(), repeats=()), *others]
+
+
+def _with_later_cause_first(findings: Sequence[Finding], prospect: Prospect) -> Sequence[Finding]:
+    """Put the certain cause of a later stage before the doubt about an earlier stage."""
+    cause = prospect.counterpart_in(findings)
+    if cause is None:
+        return findings
+    return [replace(cause, status=Effect.BLOCKS), *(each for each in findings if each is not cause)]
 
 
 def _has_other_facts_later(today: Finding, later: Finding) -> bool:

@@ -21,12 +21,16 @@ from ganger.why.blame.stopping_changes import WATCH_SKEW_US
 from ganger.why.blame.stuck_job import blame_for_stuck_job
 from ganger.why.blame.undo_search import Outcome, outcome_alone
 from ganger.why.case.case import Case
+from ganger.why.outlook.prospect import prospect_of
 
 
 def untested_blame(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
     """Return the suspects of a refusal or of a failed start. Raises BudgetExhausted."""
     if refusers := refusers_of(case, findings):
         return _blame_for_refusal(case, findings, refusers, budget)
+    has_unknown_refusal = findings[0].needs_change and prospect_of(case, findings).is_behind_doubt
+    if has_unknown_refusal and (behind := _changes_behind_refusal(case, findings, budget)):
+        return _name_changes(behind, is_harm=True)
     if not any(map(_may_fail_at_start, findings)):
         return Blame()
     budget.raise_if_stopped()

@@ -9,7 +9,8 @@ copy also lacks the jobs that would start on the copy before it. The series ends
 start. So two half-started gangs that need each other's nodes stay on all copies of the series.
 
 The outlook is `stuck` only if the cause is certain. It is `unknown` if the cluster contradicts the cause, if
-a job in the way may or may not end, or if the scheduler may only have missed a placement.
+a job in the way may or may not end, or if the scheduler may only have missed a placement. A certain cause at
+a later stage makes the job stuck, whatever is unknown about an earlier stage.
 
 For example, a job needs 6 of a node's 8 cpu, and another job uses 4. If a service uses 2 more, the job fits
 on the copy, and its outlook is `waiting`. If the service uses 3, the outlook is `stuck`, although the job
@@ -19,7 +20,7 @@ For some jobs, a small copy is tried first, on which only a few jobs have ended.
 the job waits, and gives the same answer at a lower cost.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import count
 from typing import NamedTuple
@@ -41,7 +42,7 @@ from ganger.why.checks.awaited.stalled_jobs import describe_job_time_limit, diag
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.missing_members import gang_larger_than_job
-from ganger.why.checks.started import enough_pods_are_bound
+from ganger.why.checks.started import enough_pods_are_bound, has_started
 from ganger.why.checks.submitted_job import (
     case_once_submitted,
     case_with_claims_retried,
@@ -71,6 +72,8 @@ class Prospect(NamedTuple):
     doubt: Finding | None = None
     lasting_codes: frozenset[str] = frozenset()
     """The codes of all causes on the copy."""
+    is_behind_doubt: bool = False
+    """Whether `remains` is at a later stage than a finding of which ganger cannot tell whether it lasts."""
 
     def counterpart_in(self, findings: Sequence[Finding]) -> Finding | None:
         """Return the finding of today that is about the same obstacle as `remains`, if there is one."""
@@ -103,7 +106,36 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
     if is_idle and main.code != Code.CONTROLLER_MISSED_RUNS:
         return Prospect(Outlook.IDLE)
     if main.status is Effect.WAITS or (main.is_contention and _is_under_way(main, findings)):
-        return Prospect(Outlook.WAITING)
+        found = Prospect(Outlook.WAITING)
+        later = list(filter(_is_refusal_of_spec, _causes_after(main, findings)))
+    else:
+        found = _prospect_of_cause(case, findings, main)
+        later = list(_causes_after(main, findings)) if found.outlook is Outlook.UNKNOWN else []
+    if not later or has_started(case, findings) is not False:
+        return found
+    return _first_stuck(_prospect_of_cause(case, findings, each) for each in later) or found
+
+
+def _is_refusal_of_spec(cause: Finding) -> bool:
+    """Whether the API server refuses the Pods as they are. What is under way may bring nodes or objects."""
+    return cause.stage is Stage.CREATION and not (cause.absent or cause.needs_test_of_waiting)
+
+
+def _causes_after(doubt: Finding, findings: Sequence[Finding]) -> Iterator[Finding]:
+    """Yield the causes at later stages than `doubt`, except the consequences of other findings."""
+    stages = list(Stage)
+    for each in findings:
+        is_later = stages.index(each.stage) > stages.index(doubt.stage)
+        if is_later and each.needs_change and not (each.results_from or each.repeats):
+            yield each
+
+
+def _first_stuck(behind_doubt: Iterable[Prospect]) -> Prospect | None:
+    stuck = (each for each in behind_doubt if each.outlook is Outlook.STUCK)
+    return next((each._replace(is_behind_doubt=True) for each in stuck), None)
+
+
+def _prospect_of_cause(case: Case, findings: Sequence[Finding], main: Finding) -> Prospect:
     if not main.needs_change:
         return Prospect(Outlook.UNKNOWN)
     # A copy would add nothing: the cause is permanent, is not modelled, or is no lack of nodes or quota.
@@ -220,6 +252,16 @@ def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
         )
         doubt = next(doubts, None)
         return Prospect(Outlook.UNKNOWN if doubt else Outlook.WAITING, is_tested=True, doubt=doubt)
+    found = _prospect_of_cause_on(later, left, cause)
+    if found.outlook is not Outlook.UNKNOWN:
+        return found
+    return (
+        _first_stuck(_prospect_of_cause_on(later, left, each) for each in _causes_after(cause, left)) or found
+    )
+
+
+def _prospect_of_cause_on(later: Case, left: Sequence[Finding], cause: Finding) -> Prospect:
+    """Return whether one of the findings that are `left` on a copy certainly lasts."""
     if isinstance(cause.shortage, QuotaShortage):
         cause = cause.with_shortage(cause.shortage.as_lasting())
     codes = frozenset(each.code for each in left if each.needs_change)

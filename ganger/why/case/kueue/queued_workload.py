@@ -11,6 +11,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.objects import Group, Pod
+from ganger.interpreting.creation.limit_ranges import broken_bounds
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.quota.admission import AdmissionPredictor
 from ganger.interpreting.quota.answers import (
@@ -32,6 +33,7 @@ from ganger.interpreting.quota.objects import (
 )
 from ganger.interpreting.quota.stop_reasons import cluster_queue_of
 from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.creation.missing_pods import pending_creation_of
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.reader import JobPart
 from ganger.interpreting.workloads.queues.kueue.job_workloads import workload_of
@@ -39,6 +41,7 @@ from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading, qu
 from ganger.interpreting.workloads.queues.kueue.topology import TopologyRoom
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.dead_workloads import with_overdue_evictions
 from ganger.why.case.kueue.stored import (
@@ -50,6 +53,7 @@ from ganger.why.case.kueue.stored import (
 
 _RETRY_US: Final = 11 * SECOND
 """Kueue requeues Workloads after 1 s, or 10 s with a feature gate. Source: 0.19, requeueBatchPeriod."""
+_OUTSIDE_LIMIT_RANGE: Final = "resources didn't satisfy LimitRange constraints"
 
 
 class KueueSnapshot:
@@ -235,7 +239,16 @@ class QueuedWorkload:
         ):
             return False
         is_preempting = any(self.objects.workloads[each.workload].evicted for each in admission.victims)
-        return not (is_preempting or self.awaits_retry)
+        return not (is_preempting or self.awaits_retry or self.is_refused_for_limit_range)
+
+    @cached_property
+    def is_refused_for_limit_range(self) -> bool:
+        """Whether Kueue has refused the Workload for a LimitRange, and the job's Pods still break one."""
+        if self.kueue_message is None or _OUTSIDE_LIMIT_RANGE not in self.kueue_message.message:
+            return False
+        case = self.case
+        specs = [each.spec for each in pending_creation_of(case.state, case.job).pods]
+        return any(any(broken_bounds(spec, each)) for each in case.objects(LIMIT_RANGE) for spec in specs)
 
     @cached_property
     def awaits_retry(self) -> bool:

@@ -2,19 +2,22 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.resources import to_quantity
 from ganger.interpreting.creation.limit_ranges import BrokenBound, broken_bounds
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_set_field
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.workloads.creation.missing_pods import MissingPods
 from ganger.interpreting.workloads.creation.refusals import CreationRefusal
 from ganger.interpreting.workloads.read_kinds.policies import (
     LIMIT_RANGE,
 )
 from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
@@ -28,6 +31,15 @@ class OutsideLimitRangeCheck(TemplateCheck):
 
     codes = (Code.CREATION_LIMIT_RANGE,)
     reads = (LIMIT_RANGE,)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        """Yield the findings, which block already if Kueue refuses the job for the same reason."""
+        for finding in super().run(case):
+            queued = queued_workload(case)
+            if queued is not None and queued.is_refused_for_limit_range:
+                yield replace(finding, status=Effect.BLOCKS, said=queued.kueue_message, agrees=True)
+            else:
+                yield finding
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         for limit_range in case.objects(LIMIT_RANGE):

@@ -120,6 +120,8 @@ class HasQuotaNotAdmittedCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if (queued := queued_workload(case)) is None or was_rejected_by_check(case):
             return
+        if queued.is_refused_for_limit_range:
+            return  # the check of LimitRanges names the bound
         if queued.has_reservation:
             pending = {name: state for name, state in queued.workload.checks.items() if state != "Ready"}
             if pending and queued.condition("Admitted").get("status") != "True":
