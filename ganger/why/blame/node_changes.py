@@ -115,6 +115,13 @@ def node_changes_worth_undoing(case: Case, changes: Sequence[Change]) -> list[Ch
     return kept
 
 
+def alters_worth_of_node(case: Case, node: Manifest, update: Change) -> bool:
+    """Whether `node` would suit the job better or worse without an update."""
+    needs = case.cached(_JobNeeds)
+    undone = manifest_without(node, [update]) or {}
+    return needs.merits_of(node_facts(undone)) != needs.merits_of(node_facts(node))
+
+
 def _updates_that_did_not_help(
     needs: _JobNeeds, node: Manifest, changes: Iterable[Change]
 ) -> Iterator[Change]:

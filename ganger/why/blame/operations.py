@@ -78,16 +78,21 @@ def may_have_changes_since(case: Case, position: int, stop: _Stop) -> bool:
 
 def operations_of(case: Case, blamed: Sequence[Change]) -> tuple[Operation, ...]:
     """Return the whole operations of some `lasting_changes` or changes of the job, the oldest first."""
+    return tuple(_completed(case, whole_operations(case, blamed), lambda: None))
+
+
+def whole_operations(case: Case, changes: Sequence[Change]) -> list[Operation]:
+    """Return the same as `operations_of` in any order, without reading whether nodes were drained."""
     parts = list(_parts(case, lambda: None))
     found: dict[Hashable, Operation] = {}
     own = []
-    for change in blamed:
+    for change in changes:
         wholes = (part.operation_by_change.get(change.identity) for part in parts)
         if change.action is not Action.RESUBMITTED and (whole := next(filter(None, wholes), None)):
             found[whole.changes[0].identity] = whole
         else:
             own.append(change)
-    return tuple(_completed(case, [*found.values(), *join_changes(own)], lambda: None))
+    return [*found.values(), *join_changes(own)]
 
 
 def operations_since(case: Case, since: int, stop: _Stop) -> list[Operation]:

@@ -68,7 +68,7 @@ def blame_for_preemption(
     from ganger.why.blame.undo_search import with_operations
 
     blame = structs.replace(blame, harm=BlamedHarm.PREEMPTED)
-    return with_operations(replace(case, ref=NO_JOB), blame)
+    return with_operations(replace(case, ref=NO_JOB), blame, case)
 
 
 def _start_before(stop: Stop) -> int:

@@ -14,7 +14,7 @@ from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.finding import Finding
 from ganger.why.blame.harmless_changes import follow_deactivation, has_started_despite
 from ganger.why.blame.last_run import changes_before_next_run, changes_since_last_run
-from ganger.why.blame.operations import lasting_changes
+from ganger.why.blame.operations import lasting_changes, whole_operations
 from ganger.why.blame.undo_search import Judge, may_concern, outcome_alone, search_changes, with_operations
 from ganger.why.blame.unusable_nodes import without_unusable_nodes
 from ganger.why.case.case import Case
@@ -40,7 +40,7 @@ def blame_for_stuck_job(
     tried = case_at_next_try(case)
     later = ends_of_other_jobs(tried, findings[0]).last_copy_with(case.ref).case_of(tried)
     judge = judge or partial(outcome_alone, before=findings)
-    blame = search_changes(later, changes, judge, budget)
+    blame = search_changes(later, changes, judge, budget, find_operations=partial(whole_operations, real))
     if (
         not blame.changes
         or has_started_despite(case, blame.changes)
@@ -48,4 +48,4 @@ def blame_for_stuck_job(
     ):
         return Blame(limits=logged.limits)
     contributors = tuple(each for each in blame.contributors if not has_started_despite(case, [each]))
-    return with_operations(real, structs.replace(blame, contributors=contributors))
+    return with_operations(real, structs.replace(blame, contributors=contributors), case)

@@ -2,7 +2,7 @@
 
 To undo all changes would return to a cluster that may have had other faults, since some changes were repairs.
 So a trial measures the obstacles of the job, each with its size, and an undoing that only leaves the job
-worse off is skipped. The search has four steps:
+worse off is skipped. The search has five steps:
 
 1. Undo the changes in batches, until the job could start. A batch that does harm is halved.
 2. If the job still cannot start, apply those changes again that prove to be helpful. Another obstacle may
@@ -10,6 +10,8 @@ worse off is skipped. The search has four steps:
 3. If the job still cannot start, try to undo only one change: each in turn whose undoing has shown a new
    obstacle.
 4. Leave out the undone changes that the start does not need (`minimal_subset`).
+5. Leave out each operation that the start does not need once the other operations are undone as a whole.
+   If undoing a taint on all its three nodes is enough, it is not blamed on two nodes with another change.
 
 Changes are blamed only if a trial without exactly those changes has passed the judge. If no trial passes, no
 change is blamed. An update can be undone only together with the later changes that have overwritten it.
@@ -24,6 +26,7 @@ the earlier loss is not harmless. It is a *contributor*: the search finds it if 
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from functools import cached_property
 from typing import Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
@@ -33,7 +36,7 @@ from ganger.counterfactuals.trials import minimal_subset
 from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.interpreting.describing.operations import join_changes
 from ganger.interpreting.describing.recoveries import without_dips
-from ganger.interpreting.findings.changes import Action, Blame, Change
+from ganger.interpreting.findings.changes import Action, Blame, Change, Operation
 from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Finding, Outlook, Stage
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
@@ -67,6 +70,8 @@ class Outcome(NamedTuple):
 
 Judge: TypeAlias = Callable[[Case], Outcome | None]
 """Returns how the job fares on a copy; None if it cannot be judged there."""
+OperationFinder: TypeAlias = Callable[[Sequence[Change]], Iterable[Operation]]
+"""Returns the operations to which some changes belong."""
 
 
 def search_changes(
@@ -75,6 +80,7 @@ def search_changes(
     judge: Judge,
     budget: SearchBudget,
     may_blame: Callable[[Change], bool] = lambda _: True,
+    find_operations: OperationFinder = join_changes,
 ) -> Blame:
     """Return the changes without which the job passes `judge` on `base`. Raises BudgetExhausted.
 
@@ -87,7 +93,7 @@ def search_changes(
         return None if anew is None else judge(anew)
 
     with budget_interrupts_cel(budget):
-        as_it_stands = _BlameSearch(base, judge, changes, budget, may_blame)
+        as_it_stands = _BlameSearch(base, judge, changes, budget, may_blame, find_operations)
         blame = as_it_stands.run()
         if blame.changes:
             return blame
@@ -95,7 +101,7 @@ def search_changes(
             return Blame()
         if as_it_stands.ends_alike_with(judge_anew):
             return Blame()
-        anew = _BlameSearch(base, judge_anew, changes, budget, may_blame)
+        anew = _BlameSearch(base, judge_anew, changes, budget, may_blame, find_operations)
         if not as_it_stands.blocked_stages() <= anew.blocked_stages():
             return Blame()
         blame = anew.run()
@@ -107,10 +113,15 @@ def _may_leave_marks(change: Change) -> bool:
     return change.kind != "Node" and change.action in OBJECT_ACTIONS
 
 
-def with_operations(case: Case, blame: Blame) -> Blame:
-    """Return the result of a search as it is shown: without dips, and with the whole operations."""
+def with_operations(case: Case, blame: Blame, job: Case) -> Blame:
+    """Return the result of a search as it is shown: without dips, and with the whole operations.
+
+    The changes are in the log of `case`. The `job` that they have hurt may exist only on a copy.
+    """
     blamed = without_dips(blame.changes)
-    return with_circumstances(case, replace(blame, changes=blamed, operations=operations_of(case, blamed)))
+    return with_circumstances(
+        case, replace(blame, changes=blamed, operations=operations_of(case, blamed)), job
+    )
 
 
 def may_concern(case: Case, change: Change) -> bool:
@@ -130,7 +141,9 @@ class _BlameSearch:
         changes: Sequence[Change],
         budget: SearchBudget,
         may_blame: Callable[[Change], bool],
+        find_operations: OperationFinder,
     ) -> None:
+        self._find_operations = find_operations
         self._judge = judge
         self._budget = budget
         self._changes = sorted(changes, key=lambda change: -change.position)
@@ -172,7 +185,7 @@ class _BlameSearch:
         return tuple(self._changes[index] for index in sorted(indexes, reverse=True))
 
     def _find_needed(self, candidates: Sequence[int], batches: int) -> tuple[int, ...]:
-        """Run the four steps. Return a minimal set of `candidates` whose undoing is enough, if any."""
+        """Run the five steps. Return a minimal set of `candidates` whose undoing is enough, if any."""
         self._undone = frozenset()
         self._turning_points = []
         size = -(-len(candidates) // batches)
@@ -182,7 +195,36 @@ class _BlameSearch:
             self._keep_if_better(batch)
         self._try_turning_points_alone()
         # The indexes put the newest change first, so a newer change is blamed rather than an older one.
-        return minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
+        needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
+        return self._in_fewest_operations(needed, candidates)
+
+    def _in_fewest_operations(self, needed: tuple[int, ...], candidates: Sequence[int]) -> tuple[int, ...]:
+        """Return changes that are as good as `needed`, from a minimal set of their operations."""
+        if len(needed) < 2:
+            return needed
+        operations = list(dict.fromkeys(self._operation_of[index] for index in needed))
+
+        def enough_of(some: Sequence[frozenset[int]]) -> list[int]:
+            members = frozenset[int]().union(*some)
+            # An operation can also have a helpful change, so its needed changes are tried alone, too.
+            choices = (sorted(members.intersection(each)) for each in (needed, candidates))
+            return next(filter(self._can_start, choices), [])
+
+        fewest = minimal_subset(operations, lambda some: bool(enough_of(some)), guess=len(operations))
+        if len(fewest) == len(operations):
+            return needed
+        return minimal_subset(enough_of(fewest), self._can_start)
+
+    @cached_property
+    def _operation_of(self) -> dict[int, frozenset[int]]:
+        """For each change that can be undone, all such changes of its operation."""
+        indexes = sorted(self._with_overwriting(self._candidates))
+        index_of = {_key_of(self._changes[index]): index for index in indexes}
+        operation_of = {index: frozenset([index]) for index in indexes}
+        for operation in self._find_operations(self._undoable_changes()):
+            members = frozenset(index_of[key] for key in map(_key_of, operation.changes) if key in index_of)
+            operation_of.update(dict.fromkeys(members, members))
+        return operation_of
 
     def _contributors(self, blamed: frozenset[int]) -> set[int]:
         """Return changes of other operations that belong to another minimal set.
@@ -190,7 +232,7 @@ class _BlameSearch:
         Each named operation in turn stays in effect, and the search is repeated. An operation that this
         finds gets a turn too, in which the operations that have led to it stay as well.
         """
-        operation_of = _operations_by_index(self._changes, self._with_overwriting(self._candidates))
+        operation_of = self._operation_of
         turns = list(dict.fromkeys(operation_of[index] for index in sorted(blamed)))
         named = set[int]().union(*turns)
         contributors = set[int]()
@@ -308,14 +350,8 @@ def _changes_worth_undoing(base: Case, newest_first: Sequence[Change]) -> dict[i
     return candidates
 
 
-def _operations_by_index(changes: Sequence[Change], indexes: Iterable[int]) -> dict[int, frozenset[int]]:
-    """Map each of `indexes` to the indexes of its whole operation."""
-    operation_of = {index: frozenset([index]) for index in sorted(indexes)}
-    index_of = {changes[index].identity: index for index in operation_of}
-    for operation in join_changes(changes[index] for index in operation_of):
-        members = frozenset(index_of[change.identity] for change in operation.changes)
-        operation_of.update(dict.fromkeys(members, members))
-    return operation_of
+def _key_of(change: Change) -> Hashable:
+    return change.identity, change.action
 
 
 def _halves(batch: Sequence[int]) -> tuple[Sequence[int], Sequence[int]]:

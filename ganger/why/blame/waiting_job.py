@@ -16,7 +16,7 @@ from ganger.interpreting.findings.finding import Finding
 from ganger.why.blame.harmless_changes import comes_before, follow_deactivation
 from ganger.why.blame.jobs_ahead import case_after_jobs_ahead
 from ganger.why.blame.last_run import start_of_last_equal_run
-from ganger.why.blame.operations import lasting_changes, may_have_changes_since
+from ganger.why.blame.operations import lasting_changes, may_have_changes_since, whole_operations
 from ganger.why.blame.undo_search import Outcome, may_concern, outcome_alone, search_changes, with_operations
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
@@ -44,11 +44,11 @@ def blame_for_wait(
         return Blame()
     present = replace(case_at_next_try(case), level=0, tests_next_pod=False)
     judge = partial(_outcome_in_turn, present, findings, budget)
-    blame = search_changes(present, changes, judge, budget, is_recent)
+    blame = search_changes(present, changes, judge, budget, is_recent, partial(whole_operations, case))
     if not blame.changes or follow_deactivation(case, blame.changes):
         cleared.append(recent)
         return Blame()
-    return with_operations(case, structs.replace(blame, harm=BlamedHarm.WAITS))
+    return with_operations(case, structs.replace(blame, harm=BlamedHarm.WAITS), case)
 
 
 def _outcome_in_turn(

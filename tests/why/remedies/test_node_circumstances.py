@@ -1,5 +1,6 @@
 """A remedy knows what else happened to a node. The job needs three whole nodes of its pool."""
 
+from copy import deepcopy
 from functools import partial
 from itertools import product
 
@@ -9,6 +10,7 @@ from ganger.testing.manifests import GPU
 from support.questions.watched_pool import POOL, answer_after, node
 
 SLICE = "nvidia.com/mig-1g.10gb"
+SOFT_TAINT = {"key": "kops.k8s.io/scheduled-for-update", "effect": "PreferNoSchedule"}
 
 
 @pytest.fixture
@@ -60,6 +62,22 @@ def test_the_conditions_of_the_working_nodes_are_no_faults(ask):
     answer = ask(*nodes, reporting(node("n2"), cordoned=True, **usual))
     assert answer.changes[0].circumstances == ()
     assert answer.would_help[0].commands == ("kubectl uncordon n2",)
+
+
+@pytest.mark.parametrize(
+    ("neighbour", "is_shown"),
+    [
+        pytest.param(node("n2", contract="2027"), False, id="label that nothing selects"),
+        pytest.param(
+            node("n2") | {"spec": {"taints": [SOFT_TAINT]}}, False, id="taint that keeps nothing off"
+        ),
+        pytest.param(offering(node("n2"), {"example.com/fpga": "1"}, {}), False, id="resource of other jobs"),
+        pytest.param(offering(node("n2"), {GPU: "16"}, {}), True, id="resource that the job requests"),
+    ],
+)
+def test_another_change_of_the_node_is_shown_only_if_it_bears_on_the_job(ask, neighbour, is_shown):
+    answer = ask(*POOL, neighbour, reporting(deepcopy(neighbour), cordoned=True))
+    assert bool(answer.changes[0].circumstances) == is_shown
 
 
 def test_the_taint_of_a_sick_node_is_not_to_be_tolerated_or_just_removed(ask):
