@@ -103,15 +103,16 @@ class _ItemWriter:
         return _ItemText([*lines, *clauses, *self._blame_lines()], findings or wait_findings)
 
     def describe_wait(self, on_rivals: Callable[[Rivals], None]) -> _ItemText:
-        findings = self._past.findings_of_step(self._step)
+        findings = self._past.shown_findings_of(self._step)
         settled = first_blocking_finding(findings)
         late = self._past.late_cause_of(self._step)
-        cause = settled if late is None else late.cause
+        obstacle = first_blocking_finding(self._past.findings_of_step(self._step))
+        cause = obstacle if late is None else late.cause
         rivals = self._find_rivals(cause)
         on_rivals(rivals)
         waited = self._opening_line(settled)
         later = [] if late is None else [_describe_later_cause(late, settled, self._audience)]
-        facts = [*later, *self._wait_facts(cause, rivals), *self._endless_job_lines(cause)]
+        facts = [*later, *self._wait_facts(cause, rivals), *self._endless_job_lines(cause, settled)]
         named_jobs = [self._audience.render(each) for each in rivals.clauses_naming_jobs()]
         lines = [waited, *self._stop_lines(), *self._blame_lines(), *facts]
         return _ItemText(lines, findings, details=_join_clauses(self._words, named_jobs))
@@ -179,14 +180,16 @@ class _ItemWriter:
         if self._step.end is not None and not self._step.repeats and is_notable:
             yield self._describe_end(self._step.end, cause, rivals)
 
-    def _endless_job_lines(self, cause: Finding | None) -> Iterator[str]:
+    def _endless_job_lines(self, cause: Finding | None, settled: Finding | None) -> Iterator[str]:
         """Name the endless jobs that are in the way at the end of a story, if the wait lasts until then."""
         if self._step.end is not None or cause is None or not cause.needs_test_of_waiting:
             return
-        if (endless := self._past.endless_jobs_at_end()) is not None:
-            at = self._past.time_at(self._past.excerpt.last_position)
-            yield _dated_line(at, self._audience.render(endless.describe()))
-            yield self._audience.render(RESTART_POLICY_ADVICE)
+        if (endless := self._past.endless_jobs_at_end()) is None:
+            return
+        words = self._audience.render(endless.describe())
+        if words not in self._describe_cause(settled):
+            yield _dated_line(self._past.time_at(self._past.excerpt.last_position), words)
+        yield self._audience.render(RESTART_POLICY_ADVICE)
 
     def _describe_end(self, end: StoredEvent, cause: Finding | None, rivals: Rivals) -> str:
         """Say what ended the wait: a change, or else the jobs that freed capacity."""

@@ -2,6 +2,7 @@
 
 from collections import Counter, deque
 from collections.abc import Hashable, Iterable, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -29,7 +30,7 @@ from ganger.history.lives import ObjectLife
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
-from ganger.interpreting.findings.changes import Action, Blame
+from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
 from ganger.interpreting.findings.finding import Finding, Stage
@@ -43,6 +44,7 @@ from ganger.why.doors.audit import (
     MAX_FOLLOWED_EVENTS,
     Rivals,
     find_endless_jobs,
+    findings_as_shown,
     findings_with_holders,
     rivals_in_kueue,
     rivals_on_nodes,
@@ -311,8 +313,11 @@ class PastJob:
 
     def earliest_unpruned_findings(self, position: int, end: StoredEvent | None) -> list[Finding]:
         """Return the findings at the first moment from `position` until `end` that is not pruned."""
+        return self.findings_at(self._earliest_unpruned(position, end))
+
+    def _earliest_unpruned(self, position: int, end: StoredEvent | None) -> int:
         is_retained = end is None or end.position > self.first_state
-        return self.findings_at(max(position, self.first_state) if is_retained else position)
+        return max(position, self.first_state) if is_retained else position
 
     def settled_position(self, wait: UnrefusedWait) -> int:
         """Return the position at which a wait has settled: the other Pods of a gang may follow at once."""
@@ -329,11 +334,33 @@ class PastJob:
 
     def findings_of_step(self, step: StoryStep) -> list[Finding]:
         """Return the findings of the moment at which a step has settled. No later event changes them."""
-        if (position := self._first_position_with_cause(step, step.settling_runs)) is not None:
-            return self.findings_at(position)
-        return self.earliest_unpruned_findings(
-            step.runs[0].settled, step.end if step.stage else step.first_event
-        )
+        return self.findings_at(self._settled_position_of(step))
+
+    def shown_findings_of(self, wait: StoryStep) -> list[Finding]:
+        """Return the findings that `why` shows once a wait has settled. An attempt keeps its own."""
+        position = self._settled_position_of(wait)
+        findings = self.findings_at(position)
+        case = None if wait.begins_with_attempt or not findings else self.case_at(position)
+        if case is None:
+            return findings
+        with suppress(PluginError), left_out_if_unreadable():  # the blame of the wait reports the plugin
+            return findings_as_shown(case, findings)
+        return findings
+
+    def _settled_position_of(self, step: StoryStep) -> int:
+        """Return the end of a wait's first seconds, in which its other Pods are created and refused.
+
+        If the wait is shorter, or its cause is over by then, return the first report that shows the cause.
+        """
+        first = self._first_position_with_cause(step, step.settling_runs)
+        if first is None:
+            return self._earliest_unpruned(step.runs[0].settled, step.end if step.stage else step.first_event)
+        settles_at = step.first_event.at + MAX_PAUSE_US
+        is_short = step.end is not None and step.end.at <= settles_at
+        if step.stage is None or step.begins_with_attempt or is_short:
+            return first
+        position = min(self.excerpt.cluster.log.position_at(settles_at), self.excerpt.last_position)
+        return position if position > first and self._has_cause_at(step, position) else first
 
     def late_cause_of(self, wait: StoryStep) -> LaterCause | None:
         """Return the cause of a wait if it was not yet found when the wait settled."""
@@ -374,11 +401,11 @@ class PastJob:
         return None
 
     def _first_position_with_cause(self, step: StoryStep, runs: Sequence[EventRun]) -> int | None:
-        for run in runs:
-            cause = first_blocking_finding(self.findings_at(run.settled))
-            if cause and key_of_cause(cause) == step.key:
-                return run.settled
-        return None
+        return next((run.settled for run in runs if self._has_cause_at(step, run.settled)), None)
+
+    def _has_cause_at(self, step: StoryStep, position: int) -> bool:
+        cause = first_blocking_finding(self.findings_at(position))
+        return cause is not None and key_of_cause(cause) == step.key
 
     def blame_of_step(self, step: StoryStep, life: ObjectLife) -> Blame:
         """Return the changes that stopped the job in a step's wait."""
@@ -391,12 +418,7 @@ class PastJob:
         position = self._position_to_blame(step)
         findings = self.findings_at(position)
         case = self.case_at(position) if any(each.needs_change for each in findings) else None
-        blame = Blame() if case is None else search_for_changes(case, findings)
-        has_ended = position < self.excerpt.last_position
-        are_new_pods = {(each.action, each.enlarges_pods) for each in blame.changes} == {(Action.GREW, False)}
-        if has_ended and are_new_pods:
-            return Blame()  # those Pods may have ended after all, and the story names them as rivals
-        return blame
+        return Blame() if case is None else search_for_changes(case, findings)
 
     def _position_to_blame(self, step: StoryStep) -> int:
         """Return the last position if a wait lasts. Otherwise avoid its end, which follows the repair."""
@@ -404,7 +426,8 @@ class PastJob:
             return self.middle_position(step.unrefused[-1])
         if step.end is None:
             return self.excerpt.last_position
-        return self._first_position_with_cause(step, step.early_runs) or step.runs[0].settled
+        settled = self._settled_position_of(step)
+        return max(settled, self._first_position_with_cause(step, step.early_runs) or settled)
 
     def may_have_begun_earlier(self, wait: StoryStep) -> bool:
         """Return True if the wait may have begun before the start of the log or of the excerpt."""

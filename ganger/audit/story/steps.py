@@ -92,9 +92,13 @@ class StoryStep:
         return next((run for run in self.runs if run.is_scheduler_or_queue_refusal), self.runs[0])
 
     @property
+    def begins_with_attempt(self) -> bool:
+        return isinstance(self.runs[0].payloads[0], ev.GroupAttempted)
+
+    @property
     def settling_runs(self) -> list[EventRun]:
         """Return the runs that may give the step its findings. Other programs take a moment to agree."""
-        if isinstance(self.runs[0].payloads[0], ev.GroupAttempted):
+        if self.begins_with_attempt:
             return self.runs[:1]
         return [run for run in self.early_runs if run.first.at - self.first_event.at <= MAX_PAUSE_US]
 

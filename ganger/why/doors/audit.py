@@ -9,6 +9,7 @@ from ganger.interpreting.findings.endless_jobs import EndlessJobs
 from ganger.interpreting.findings.finding import Finding
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import skip_or_raise
+from ganger.why.answer.concluding import shown_findings_and_prospect
 from ganger.why.answer.shown_stops import render_stops
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -28,6 +29,7 @@ __all__ = [
     "Release",
     "Rivals",
     "find_endless_jobs",
+    "findings_as_shown",
     "findings_with_holders",
     "render_stops",
     "rivals_in_kueue",
@@ -59,6 +61,12 @@ def search_for_changes(case: Case, findings: list[Finding]) -> Blame:
 def findings_with_holders(case: Case) -> list[Finding]:
     """Run all checks, and name in each shortage the jobs that hold the room."""
     return [with_holders(case, each, Occupants(case)) for each in findings_of(case)]
+
+
+def findings_as_shown(case: Case, findings: list[Finding]) -> list[Finding]:
+    """Return `findings` as `why` shows them: a job that cannot start gets its lasting cause first."""
+    shown, _ = shown_findings_and_prospect(case, findings)
+    return shown
 
 
 def find_endless_jobs(case: Case, findings: list[Finding]) -> EndlessJobs | None:

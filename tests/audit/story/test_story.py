@@ -100,6 +100,7 @@ def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
     world.delete(POD, "last", wait=30)
     assert world.texts()[3] == (
         "waited 19m10s: Unschedulable: it needs room for 2 Pods of 1 cpu, and its nodes have room for 1; "
+        "changed at 2026-01-01T00:00:00Z: Pod old was created (position 2); "
         "3 failed attempts; 2 later jobs started first; "
         "Pod long used the needed resources longest (16m40s); it started after Pod last freed room"
     )
