@@ -133,7 +133,7 @@ class HarmSearch:
         undecided = [each.job.key for each in self.undecided]
         if undecided:
             jobs = first_few(undecided)
-            yield f"ganger cannot tell whether {jobs} can start, so it blames no change; ask `ganger why`."
+            yield f"ganger cannot tell whether {jobs} can start; ask `ganger why`."
         if earlier := [each.job.key for each in self.undecided_earlier if each.job.key not in undecided]:
             jobs = first_few(list(dict.fromkeys(earlier)))
             yield f"ganger cannot tell whether {jobs} could start earlier in the period."

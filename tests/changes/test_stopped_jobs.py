@@ -211,3 +211,35 @@ def test_slow_rollout_has_stopped_a_job_although_its_pods_were_replaced_since(pl
 
     (summary,) = stopping_operations()
     assert "from 1 to 6" in summary
+
+
+def test_rollout_has_stopped_a_job_although_its_pod_then_went_to_another_node(played, stopping_operations):
+    victim = running(played).pods[0]
+    node = victim["spec"]["nodeName"]
+    other = next(name for name in played.nodes if name != node)
+    present = []
+
+    def roll_out(version, name, preempted=None):
+        labels = {"pod-template-hash": version}
+        owner = played.create("ReplicaSet", f"web-{version}", owner=service)
+        spec = {"containers": [{"name": "main", "image": f"web:{version}"}]}
+        made = played.create(
+            "Pod", f"web-{version}-x", owner=owner, labels=labels, spec=spec, status={"phase": "Pending"}
+        )
+        if preempted:
+            mark_as_victim(played, preempted, made)
+            played.delete_pod(preempted)
+        played.bind_pod(made, name)
+        played.run_pod(made)
+        if present:
+            played.delete_pod(present.pop())
+        present.append(made)
+        played.wait(180)
+
+    service = played.create("Deployment", "web")
+    roll_out("one", other)
+    roll_out("two", node)
+    roll_out("three", other, preempted=victim)
+
+    (summary,) = stopping_operations()
+    assert "web:three instead of web:two" in summary

@@ -336,6 +336,7 @@ def group_into_runs(
     versions = ObjectVersions(subject, None)
     is_only_recorded = find_recorded_kind(Ref.parse(subject).kind) is not None
     last_batch, last_at, generations = 0, 0, Generations()
+    run: EventRun | None = None
     for stored in events:
         payload, batch = (
             EVENT_READER.decode_event(stored.type, stored.line).payload,
@@ -355,8 +356,9 @@ def group_into_runs(
         has_fields = is_only_recorded or isinstance(payload, ev.Added | ev.Updated)
         changed = versions.compare(payload, stored.position) if has_fields else None
         change = changes.describe(payload, stored, changed)
-        if change is not None and runs and _is_source_of_verdict(stored, runs[-1]):
-            runs[-1].settled = stored.position
+        may_complete_verdict = change is not None or isinstance(payload, ev.PodNominated)
+        if may_complete_verdict and run is not None and _is_written_with_verdict(stored, run):
+            run.settled = stored.position
         if change is not None and change.is_noise:
             continue
         pod_change = pod_changes.get(stored.position)
@@ -399,8 +401,8 @@ def group_into_runs(
     return _mark_min_count_changes(runs)
 
 
-def _is_source_of_verdict(stored: StoredEvent, run: EventRun) -> bool:
-    """The log has a queue's verdict just before the object that it was read from, which the checks need."""
+def _is_written_with_verdict(stored: StoredEvent, run: EventRun) -> bool:
+    """The checks need what the log has just after a verdict: the queue's object, or the Pod's nomination."""
     is_next = stored.position == run.settled + 1 and stored.at == run.first.at
     return is_next and run.last.type == ev.VerdictObserved.__name__
 

@@ -85,12 +85,17 @@ def _is_suspect(stop: Stop, change: Change) -> bool:
 
 
 def _made_preempting_pod(case: Case, change: Change, stop: Stop) -> bool:
-    """A rollout can reach the node of the stopped Pod long after the change."""
+    """A rollout can reach the node of the stopped Pod long after the change.
+
+    Its Pod can also preempt as soon as it is created, and then find room on another node.
+    """
     if change.ref.subject != stop.preemptor:
         return False
     if change.action is Action.ROLLED_OUT:  # a Pod that still waits for its victims has no node
-        times = (at for node, at in change.rollout if node in ("", *stop.nodes))
-        return any(-LOG_DELAY_US <= stop.at - at <= SLOW_END_US for at in times)
+        return any(
+            -LOG_DELAY_US <= stop.at - at <= (SLOW_END_US if node in ("", *stop.nodes) else LOG_DELAY_US)
+            for node, at in change.rollout
+        )
     pods = filter(None, map(case.state.pods.get, change.pods))
     arrivals = [*change.rollout, *((pod.node, pod.created_us) for pod in pods)]
     times = (at for node, at in arrivals if node in stop.nodes)

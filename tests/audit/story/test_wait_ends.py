@@ -251,3 +251,15 @@ def test_a_gang_that_grows_credits_no_node_on_which_it_already_runs(sqlite_store
     live.apply(*cordoned, trainer("b", group="g")).settle().wait(60)
     live.apply(worker("w1"), worker("w2")).settle()
     assert endings(live.cluster, GANG)[-1].endswith("after node w2 was uncordoned")
+
+
+def test_refusal_that_comes_with_a_nomination_begins_a_wait_for_a_preemption(tmp_path):
+    low = pod("low", cpu="1", nodeName="w1") | {"status": {"phase": "Running"}}
+    urgent = trainer("urgent", priority=100)
+    urgent["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    nominated = refused(urgent, "0/1 nodes are available: 1 Insufficient cpu.")
+    nominated["status"]["nominatedNodeName"] = "w1"
+    with observed(tmp_path, [*added(worker("w1"), low, urgent), *modified(nominated)]) as cluster:
+        story = build_story_page(Excerpt(cluster, Ref.parse("Pod/default/urgent")), sees=always_visible)
+    (wait,) = (each for each in story.items if each.details)
+    assert wait.findings[0].code == "scheduling.preemption"

@@ -146,6 +146,28 @@ def test_a_log_knows_when_a_slow_leader_began_to_run(tmp_path, seconds, status):
     assert codes(ask_log(tmp_path, changes, seconds))[0] == ("controller.podsNotMade", status)
 
 
+@pytest.mark.parametrize(("seconds", "status"), [(LONG + 1, "waits"), (2 * LONG, "blocks")])
+def test_a_pod_that_succeeds_is_progress(seconds, status):
+    job = batch_job(status={"startTime": CREATED, "succeeded": 1})
+    job["spec"] |= {"parallelism": 1, "completions": 3}
+    ended = {"name": "main", "state": {"terminated": {"exitCode": 0, "finishedAt": after(LONG)}}}
+    done = {"phase": "Succeeded", "startTime": CREATED, "containerStatuses": [ended]}
+    told = ask([job, pod("train-0", job) | {"status": done}, OTHER], seconds)
+    assert codes(told)[0] == ("controller.podsNotMade", status)
+
+
+@pytest.mark.parametrize(
+    ("of_b", "of_c", "is_stuck"), [("Ready", "Complete", True), ("Complete", "Ready", False)]
+)
+def test_only_roles_behind_an_awaited_end_may_wait_long(of_b, of_c, is_stuck):
+    second = replicated("b", 1, 1, dependsOn=[{"name": "a", "status": of_b}])
+    third = replicated("c", 1, 1, dependsOn=[{"name": "b", "status": of_c}])
+    job = new_job("JobSet", replicatedJobs=[replicated("a", 1, 1), second, third])
+    first = batch_job("train-a-0", by=job, labels={"jobset.sigs.k8s.io/replicatedjob-name": "a"})
+    told = ask([job, first, pod("train-a-0-0-x", first), OTHER])
+    assert ("blocks" in dict(codes(told)).values()) is is_stuck
+
+
 def test_a_job_may_wait_long_for_the_end_of_an_earlier_role():
     awaited = [{"name": "a", "status": "Complete"}]
     job = new_job("JobSet", replicatedJobs=[replicated("a", 1, 1), replicated("b", 1, 1, dependsOn=awaited)])

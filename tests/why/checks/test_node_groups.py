@@ -356,6 +356,20 @@ def test_empty_group_that_may_match_the_selector_stays_the_cause(why, selector, 
     assert f"the last scale-up of node group {empty_group} failed" in answer
 
 
+def test_group_that_has_tried_to_grow_for_the_job_stays_the_cause_under_any_name(why):
+    added = status(SYSTEM, group("burst", 0, 0, 4, "Backoff"))
+    objects = three_of_four_with_selector({"pool": "gpu"}, f"1 {BACKOFF}", added)
+    refusal = next(each for each in objects if each.get("reason") == "NotTriggerScaleUp")
+    earlier = refusal | {
+        "metadata": refusal["metadata"] | {"name": "earlier", "uid": "earlier"},
+        "reason": "TriggeredScaleUp",
+        "message": "pod triggered scale-up: [{burst 0->1 (max: 4)}]",
+        "lastTimestamp": refusal["firstTimestamp"],
+    }
+    assert "node group burst" not in why(objects)
+    assert "the last scale-up of node group burst failed" in why([earlier, *objects])
+
+
 def test_nodes_for_some_pods_do_not_hide_that_a_fixed_pool_is_too_small(why):
     objects = objects_of("from-zero", "ConfigMap")
     member = next(each for each in objects if each["kind"] == "Pod" and not each["spec"].get("nodeName"))

@@ -7,11 +7,14 @@ import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from ganger.domain.events import PodAdded, PodUpdated
+from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
+from ganger.history.history import newest_event_of
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Finding, Fix, Quoted, Remedy, Stage
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature
@@ -176,8 +179,8 @@ def _scheduler_and_autoscaler_pods(state: State) -> list[Pod]:
 def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
     """Return for how long the job has made no progress; 0 if that is a short time, or is not known.
 
-    Progress means that the job was created, was admitted or resumed, got a Pod, or first got the quoted
-    message.
+    Progress means that the job was created, was admitted or resumed, got a Pod, had a Pod succeed, or
+    first got the quoted message.
     """
     stamps = [metadata_of(part).get("creationTimestamp") for part in case.job.parts]
     stamps += (((part.manifest or {}).get("status") or {}).get("startTime") for part in case.job.parts)
@@ -189,7 +192,21 @@ def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
     times += (max(pod.created_us, pod.started_us or 0) for pod in case.job.pods)
     times += (pod.deletion.at for pod in case.job.pods if pod.deletion)
     since = max([*times, said.since if said else 0])
-    return case.now - since if since and case.now - since > STALL_THRESHOLD_US else 0
+    if not since or case.now - since <= STALL_THRESHOLD_US:
+        return 0
+    stalled_for = case.now - max(since, case.cached(_last_success_of_a_pod))
+    return stalled_for if stalled_for > STALL_THRESHOLD_US else 0
+
+
+def _last_success_of_a_pod(case: Case) -> int:
+    """Return when the last of the job's Pods succeeded; 0 if none has, or if the log has no time for it."""
+    kinds, ends = (PodAdded.__name__, PodUpdated.__name__), [0]
+    for pod in (each for each in case.job.pods if each.phase == "Succeeded"):
+        stored = newest_event_of(case.cluster.log, kinds, pod.subject, until=case.state.position)
+        payload = stored and EVENT_READER.decode_event(stored.type, stored.line).payload
+        if isinstance(payload, PodAdded | PodUpdated) and payload.times:
+            ends.append(payload.times.finished or 0)
+    return max(ends)
 
 
 def remedy_prefix_unless_stalled(

@@ -75,9 +75,18 @@ def pods_of_fixed_pools(case: Case, pods: Sequence[Pod]) -> list[Pod]:
 
     actual = case.original or case
     replies = {pod.spec.shape: answer for pod, answer in autoscaler_replies_to_pods(actual)}
-    shapes = {pod.spec.shape for pod in pods}
+    shapes = {pod.spec.shape for pod in pods} - _shapes_that_caused_a_scale_up(actual)
     fixed = {shape for shape in shapes if selects_fixed_pool(actual.state, shape, replies.get(shape))}
     return [pod for pod in pods if pod.spec.shape in fixed]
+
+
+def _shapes_that_caused_a_scale_up(case: Case) -> set[PodShape]:
+    """A node group that has tried to grow for a Pod suits it, whatever the name of that group is."""
+    return {
+        pod.spec.shape
+        for pod in unbound_pods(case)
+        if any(answer.groups for answer in scale_up_answers(case.kube_events_about(pod.uid)))
+    }
 
 
 def autoscaler_for_job(case: Case) -> str:

@@ -92,8 +92,8 @@ class PodsDoNotFitCheck(Check):
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
             summary = pods_summary_phrase(case, number, "cannot be scheduled", "cannot be scheduled")
         elif _would_preempt(unit) and not _may_count_on_preemption(case, unit):
-            lower = f"{count_noun(len(victims), 'Pod')} of lower priority"
-            clauses = ((f"{unit.scheduler} has not preempted, although it would fit without {lower}",),)
+            although = "although evicting Pods of lower priority would make room"
+            clauses = ((f"{unit.scheduler} has not preempted, {although}",),)
         elif _would_preempt(unit):
             code, status = Code.SCHEDULING_PREEMPTION, Effect.WAITS
             summary = pods_summary_phrase(case, number, "waits for a preemption", "wait for a preemption")

@@ -105,7 +105,7 @@ class JobSetReader(JobReader):
             each.text("name"): each.number("replicas", 1) - succeeded.get(each.text("name"), 0)
             for each in replicated
         }
-        roles, unchecked, begun = [], [], 0
+        roles, unchecked, postponed, begun = [], [], set(), 0
         for each in replicated:
             role, job = each.text("name"), each.at("template", "spec")
             awaited = (
@@ -113,6 +113,7 @@ class JobSetReader(JobReader):
             )
             jobs = 0 if any(left.get(one, 0) > 0 for one in awaited) else max(0, left[role])
             if jobs < left[role] and parallel_pod_count(job):
+                postponed.add(role)
                 unchecked.append(f"its replicated job {role} begins later (dependsOn), and was not checked")
             begun += jobs + succeeded.get(role, 0)
             pods = job.build_pod_role(
@@ -141,7 +142,7 @@ class JobSetReader(JobReader):
             operator_status=OperatorStatus(OperatorProgress.RUNS, "its status counts all its Jobs as ready")
             if runs
             else None,
-            order=_creation_order(ManifestSection(manifest), replicated),
+            order=_creation_order(ManifestSection(manifest), replicated, postponed),
             restarts=spec.at("failurePolicy").number("maxRestarts", 0) > 0,
             makes={"Job.batch": begun},
             unchecked=tuple(unchecked),
@@ -269,11 +270,14 @@ def _pod_naming(name: str, job: ManifestSection) -> PodNaming:
     return naming._replace(labels=(*of_job, *naming.labels), size=parallel_pod_count(job))
 
 
-def _creation_order(whole: ManifestSection, replicated: Sequence[ManifestSection]) -> CreationOrder | None:
+def _creation_order(
+    whole: ManifestSection, replicated: Sequence[ManifestSection], postponed: set[str]
+) -> CreationOrder | None:
+    """`postponed` has the replicated jobs that wait for another to complete, and want no Pods yet."""
     rule = "each replicated job is created when those before it are ready"
     if later := tuple(each.text("name") for each in replicated if each.items_of("dependsOn")):
-        awaited = {one.text("status") for each in replicated for one in each.items_of("dependsOn")}
-        needs_end = "Complete" in awaited
+        awaited = {one.text("name") for each in replicated for one in each.items_of("dependsOn")}
+        needs_end = not postponed.isdisjoint(awaited)
         return CreationOrder(f"{rule} (dependsOn)", later, "without dependsOn", needs_end=needs_end)
     if whole.at("spec", "startupPolicy").text("startupPolicyOrder") == "InOrder":
         later = tuple(each.text("name") for each in replicated[1:])
