@@ -184,6 +184,15 @@ def test_the_driver_is_examined_for_missing_executors():
     assert told.would_help[0].commands == ("kubectl logs train-driver --all-containers -n team",)
 
 
+@pytest.mark.parametrize(("state", "is_stuck"), [("COMPLETED", False), ("FAILED", True)])
+def test_executors_that_have_completed_are_not_missing(state, is_stuck):
+    role = {"cores": 1, "memory": "1g"}
+    job = new_job("SparkApplication", image="i", driver=role, executor=role | {"instances": 2})
+    job["status"] = {"applicationState": {"state": "RUNNING"}, "executorState": {"a": state, "b": state}}
+    told = ask([job, pod("train-driver", job, labels={"spark-role": "driver"}), OTHER])
+    assert (("controller.podsNotMade", "blocks") in codes(told)) is is_stuck
+
+
 @pytest.mark.parametrize(("seconds", "status"), [(10, "waits"), (LONG, "blocks")])
 def test_the_refusal_of_followers_is_the_cause_long_after_their_leader_got_a_node(seconds, status):
     job = new_job("JobSet", replicatedJobs=[replicated("w", 1)])

@@ -32,6 +32,9 @@ from ganger.interpreting.workloads.trimming.declaration import FieldContent, Rea
 UNREAD: Final = "unreadSparkConf"
 """The derived field that names the properties which shape the Pods, and whose values are not stored."""
 
+_COMPLETED: Final = "completedExecutors"
+"""The derived field that counts the executors whose Pods have succeeded. The driver deletes these Pods."""
+
 _NAME_LABEL: Final = "sparkoperator.k8s.io/app-name"
 _ROLES: Final = ("driver", "executor")
 _ROLE_PROPERTIES: Final = {
@@ -66,12 +69,20 @@ _NOT_READ: Final = re.compile(
 SPARK_CONF: Final = fields(" ".join(_FIELDS))
 
 
-def unread_spark_conf_field(_name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
-    """Return the derived field that names the `sparkConf` properties which ganger does not evaluate."""
-    spec = msgspec.json.decode(text).get("spec") if b'"sparkConf"' in bytes(text) else None
-    conf = spec.get("sparkConf") if isinstance(spec, dict) else None
-    names = {found[0] for found in map(_NOT_READ.match, conf if isinstance(conf, dict) else ()) if found}
-    return {UNREAD: sorted(names)} if names else {}
+def _derived_fields(_name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
+    """Name the `sparkConf` properties that ganger does not evaluate, and count the completed executors."""
+    application = msgspec.json.decode(text)
+    conf = _map_at(application, "spec", "sparkConf")
+    unread = sorted({found[0] for found in map(_NOT_READ.match, conf) if found})
+    completed = list(_map_at(application, "status", "executorState").values()).count("COMPLETED")
+    return {name: value for name, value in ((UNREAD, unread), (_COMPLETED, completed)) if value}
+
+
+def _map_at(application: Mapping[str, Any], part: str, field: str) -> Mapping[str, Any]:
+    """Return a map of an object that has not been validated yet; empty if it is anything else."""
+    section = application.get(part)
+    found = section.get(field) if isinstance(section, dict) else None
+    return found if isinstance(found, dict) else {}
 
 
 def with_spark_conf(spec: ManifestSection) -> ManifestSection:
@@ -137,7 +148,7 @@ class SparkApplicationReader(JobReader):
                 short=("sparkapp",),
             ),
             fields(
-                UNREAD,
+                f"{UNREAD} {_COMPLETED}",
                 spec=fields(
                     "type suspend memoryOverheadFactor",
                     "batchScheduler",
@@ -153,7 +164,7 @@ class SparkApplicationReader(JobReader):
                     applicationState=fields("state", errorMessage=FieldContent.TEXT),
                 ),
             ),
-            derive=unread_spark_conf_field,
+            derive=_derived_fields,
         ),
     )
     controller = "spark-operator"
@@ -176,6 +187,8 @@ class SparkApplicationReader(JobReader):
             executors, minimum = least if state == "RUNNING" else first, 1 + least
         elif state == "RUNNING" and spec.at("executor").number("instances", None) is None:
             executors = 0
+        elif state == "RUNNING":
+            executors = max(0, executors - ManifestSection(manifest).number(_COMPLETED, 0))
         state_report = status.quote_status(
             self.controller, state, application.text("errorMessage"), "terminationTime"
         )
