@@ -88,7 +88,7 @@ def test_command_and_agent_show_the_failure(errors, capsys):
 
 def test_queue_shows_the_failure_of_a_gated_gang(monkeypatch, capsys):
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (Exception,))
-    monkeypatch.setattr("ganger.queue.observed_queue.sort_headline_first", Mock(side_effect=KeyError))
+    monkeypatch.setattr("ganger.queue.observed_queue.first_finding_of_queue", Mock(side_effect=KeyError))
     run(["queue", "-f", str(KUEUE)])
     assert f"when Kueue admits it: {SUMMARY}" in capsys.readouterr().out
 

@@ -55,8 +55,10 @@ def test_pages_and_queue_route_warn_of_a_recording_gap(api: Api) -> None:
     record.see(node("n1"))
     record.writer.write((), {}, [NotWatched(cause="stopped", kinds=("pods",), since=record.clock.now())])
     api.served.cluster.refresh()
-    for path in ("/ui", "/ui/pods", "/ui/decisions", "/ui/namespaces/default/pods/p", f"{GANGER_V1}/queue"):
-        for at, times in ((before, 0), (record.cluster.position, 1)):
+    mentions = dict.fromkeys(("/ui", "/ui/pods", "/ui/decisions", f"{GANGER_V1}/queue"), 1)
+    mentions["/ui/namespaces/default/pods/p"] = 2  # its history has the gap, too
+    for path, during_gap in mentions.items():
+        for at, times in ((before, 0), (record.cluster.position, during_gap)):
             text = api.client.get(path, params={"at": at}).raise_for_status().text
             assert text.count("the recorder did not run") == times, path
     assert "None is known." in api.client.get("/ui/podgroups").text

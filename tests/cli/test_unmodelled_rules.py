@@ -85,7 +85,9 @@ def test_the_victims_of_a_group_that_does_not_exist_yet_are_an_assumption(ganger
 )
 def test_only_the_victims_of_a_group_on_1_38_are_an_assumption(ganger, minor, job, is_assumed):
     simulated = whatif(ganger, full_cluster(minor), job).out
-    explained = ganger("why", "train", "-f", save("all.json", [*full_cluster(minor), *job])).out
+    *group, waiting = job
+    nominated = waiting | {"status": {"phase": "Pending", "nominatedNodeName": "n1"}}
+    explained = ganger("why", "train", "-f", save("all.json", [*full_cluster(minor), *group, nominated])).out
     assert "it fits" in simulated
     assert (OTHER_VICTIMS in unwrap(simulated)) is is_assumed
     assert (OTHER_VICTIMS in unwrap(explained)) is is_assumed

@@ -107,11 +107,19 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
     ),
 }
 
+_OF_OTHER_SCHEDULERS: Final = ("min_resources.", "kai_node_pool.")
+
 
 @cache
-def checks_of(stage: Stage, *, with_kueue: bool = True) -> tuple[Check, ...]:
+def checks_of(
+    stage: Stage, *, with_kueue: bool = True, with_other_schedulers: bool = True
+) -> tuple[Check, ...]:
     """Return the checks of `stage`. They are imported late, since most commands need few of them."""
-    names = (name for name in _CHECKS[stage] if with_kueue or not name.startswith("kueue."))
+    left_out = (
+        *(() if with_kueue else ("kueue.",)),
+        *(() if with_other_schedulers else _OF_OTHER_SCHEDULERS),
+    )
+    names = (name for name in _CHECKS[stage] if not name.startswith(left_out))
     return tuple(_load_check(f"{__package__}.{stage}.{name}") for name in names)
 
 

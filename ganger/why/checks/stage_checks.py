@@ -60,9 +60,10 @@ def _run_or_reuse_stage_checks(case: Case, stage: Stage) -> FindingsByCheck:
 
 
 def _checks_for(case: Case, stage: Stage) -> Sequence[Check]:
-    """Return the checks of `stage`; those of Kueue only if a ClusterQueue or a Workload was read."""
+    """Return the checks of `stage`, without those of programs that the cluster cannot have."""
     read = case.state.read_objects
-    return checks_of(stage, with_kueue=CLUSTER_QUEUE.name in read or KUEUE_WORKLOAD.name in read)
+    has_kueue = CLUSTER_QUEUE.name in read or KUEUE_WORKLOAD.name in read
+    return checks_of(stage, with_kueue=has_kueue, with_other_schedulers=case.state.observed is not None)
 
 
 def _is_stage_job_specific(case: Case, stage: Stage) -> bool:

@@ -107,7 +107,9 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
         return Prospect(Outlook.IDLE)
     if main.status is Effect.WAITS or (main.is_contention and _is_under_way(main, findings)):
         found = Prospect(Outlook.WAITING)
-        later = list(filter(_is_refusal_of_spec, _causes_after(main, findings)))
+        # The first Pods of a job bring neither nodes nor objects, so each later cause remains.
+        is_starting = main.code == Code.CONTROLLER_PODS_NOT_MADE and not job.pods
+        later = [each for each in _causes_after(main, findings) if is_starting or _is_refusal_of_spec(each)]
     else:
         found = _prospect_of_cause(case, findings, main)
         later = list(_causes_after(main, findings)) if found.outlook is Outlook.UNKNOWN else []

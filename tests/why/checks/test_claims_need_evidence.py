@@ -139,6 +139,11 @@ def test_missing_pods_are_expected_for_five_minutes_after_the_last_progress(obje
     assert status == "waits" or "is created when" not in told.findings[0].text
 
 
+@pytest.mark.parametrize(("cpu", "outlook"), [("1", "waiting"), ("1000", "stuck")])
+def test_a_job_that_is_just_starting_is_stuck_if_its_pods_can_never_fit(cpu, outlook):
+    assert ask([batch_job(template={"spec": spec_of({"cpu": cpu})}), OTHER], 1).outlook == outlook
+
+
 @pytest.mark.parametrize(("seconds", "status"), [(LONG + 1, "waits"), (2 * LONG, "blocks")])
 def test_a_log_knows_when_a_slow_leader_began_to_run(tmp_path, seconds, status):
     pulling = leader() | {"status": {"phase": "Pending", "startTime": CREATED}}
