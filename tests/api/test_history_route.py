@@ -58,6 +58,9 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     assert page["summary"] == "waited 2m, and has run for at least 30s"
     assert first["text"] == (
         "waited 2m: Unschedulable: it needs room for 120 Pods of 1 cpu, and its nodes have room for 117; "
+        "changed at 2026-01-01T00:00:00Z: Pod other/zz0 was created (position 2); "
+        "changed at 2026-01-01T00:00:00Z: Pod other/zz1 was created (position 3); "
+        "changed at 2026-01-01T00:00:00Z: Pod other/zz2 was created (position 4); "
         "4 failed attempts; 2 later jobs started first; "
         "Pod other/zz1 used the needed resources longest (2m); "
         "it started after Pod other/zz1 and 1 more freed room"
@@ -72,6 +75,8 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
         with_outlook["clauses"].remove(*RESTART_POLICY_ADVICE)  # a wait that is over needs no advice
         for clause, longer in zip(cause["clauses"], with_outlook["clauses"], strict=True):
             assert longer.startswith(clause)
+    blamed = waited.get(HISTORY.replace("history", f"why?at={first['position']}"))["changes"]
+    assert sorted(each["position"] for each in blamed) == [2, 3, 4]
     assert page["next"] is None
 
 

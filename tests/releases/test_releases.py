@@ -81,6 +81,15 @@ for _release in ("73a9ef0b", "4db36eea", "85183abc", "360d9650", "a8549076"):
         _ask = _WHY_HELD.format(_group).replace("28", "38")
         CORRECTED.setdefault((_release, _ask), set()).add(".rules.kubernetes")
 
+for _release in (
+    *("73a9ef0b", "4db36eea", "85183abc", "360d9650", "a8549076"),
+    *("3061e3c7", "c5d04ca0", "3c221cf4", "a935f2d5", "739d8f84"),
+):
+    # The gang can never fit, whatever Volcano does. So the finding with that shortage moves to the front.
+    _ask = _WHY_HELD.format("train-79315bb2-7ddb-41e8-bfcd-605a395afd7d").replace("28", "38")
+    _moved = {f".findings[].{field}" for field in ("stage", "code", "status", "shortage")}
+    CORRECTED.setdefault((_release, _ask), set()).update({".outlook", *_moved})
+
 for _release in ("dd2e532", "a118f3c", *DIFF_LACKED_RECORDED_KINDS, "c5d04ca0", "3c221cf4", "a935f2d5"):
     # No attempt follows these backoffs, unless the cluster changes.
     _ask = "--cluster claims why podgroup train -n default --deadline 0 --at 27 -o json"

@@ -263,7 +263,7 @@ def test_preferred_or_kueue_assigned_topology_never_blocks_a_gang(annotations, s
 
 
 @pytest.mark.parametrize(
-    ("annotations", "room"), [({}, "cleared"), ({REQUIRED: RACK}, "wouldBlock"), ({SLICES: RACK}, "unknown")]
+    ("annotations", "room"), [({}, "cleared"), ({REQUIRED: RACK}, "blocks"), ({SLICES: RACK}, "unknown")]
 )
 def test_the_room_for_a_job_without_pods_is_judged_with_its_topology(annotations, room):
     spec = manifests.pod("any", gpu=1, schedulerName="ganger", restartPolicy="Never")["spec"]

@@ -83,8 +83,8 @@ def test_child_can_wait_for_its_only_sibling(subject):
     ("pool", "tolerations", "status"),
     [
         ("a", [{"operator": "Exists"}], "cleared"),
-        ("b", [{"operator": "Exists"}], "wouldBlock"),
-        ("a", [], "wouldBlock"),
+        ("b", [{"operator": "Exists"}], "blocks"),
+        ("a", [], "blocks"),
     ],
 )
 @pytest.mark.parametrize("subject", [TRAIN, "PodGroup/team/train"])
