@@ -118,10 +118,7 @@ def _blocked_runs_of_past_jobs(
 
 
 def _render_run(run: "BlockedRun") -> BlockedNextRun:
-    from ganger.interpreting.findings.headline import main_detail_of
-
-    phrases = filter(None, (run.cause.summary, main_detail_of(run.cause)))
-    because = "; ".join(map(Audience(run.job.namespace).render, phrases))
+    because = Audience(run.job.namespace).render(run.cause.summary)
     return BlockedNextRun(job=run.job.subject, ran_once=run.ran_once, because=because)
 
 

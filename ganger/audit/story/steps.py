@@ -17,7 +17,6 @@ from typing import Final, NamedTuple, Protocol
 
 from ganger.audit.story.event_runs import PAUSE_US, EventRun, PodChange
 from ganger.domain import events as ev
-from ganger.domain.kube.phrase import refs_in
 from ganger.domain.kube.times import SECOND
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.read_object_changes import LifecycleChange
@@ -158,7 +157,7 @@ def key_of_cause(cause: Finding) -> Hashable:
     """
     if cause.shortage is not None and cause.is_contention:
         return cause.stage, Horizon.NOW
-    groups = (each for each in refs_in([cause.summary]) if each.kind in SCHEDULED_KINDS)
+    groups = (each for each in cause.members if each.kind in SCHEDULED_KINDS)
     return cause.code, cause.resource, *groups
 
 

@@ -57,7 +57,7 @@ def operations_that_ended(
     last = None if past.is_snapshot else past.case_at(wait.end.position - 1)
     if last is None:
         return []
-    named = {*wait.cause.objects, *refs_in([wait.cause.summary, *wait.cause.facts])}
+    named = {*wait.cause.objects, *refs_in(wait.cause.facts)}
     positions = range(max(wait.since.position, past.first_state) + 1, wait.end.position)
     since = wait.since.at - LOG_DELAY_US  # a creationTimestamp is older than its event
     versions = RecentVersions(

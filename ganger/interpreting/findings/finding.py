@@ -1,14 +1,15 @@
 """A finding: the cause that stops a job at one stage, and the remedies for it."""
 
 import enum
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import islice
 
 import msgspec
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Private, Ref, RefList, refs_in
 from ganger.interpreting.findings.codes import NOT_READ, Code, Trait, codes_with
 from ganger.interpreting.findings.edits import Edit
-from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE, EndlessJobs
+from ganger.interpreting.findings.endless_jobs import EndlessJobs
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.findings.quota_shortage_words import describe_quota_shortage, quota_shortage_facts
 from ganger.interpreting.findings.remedy_kinds import Fix as Fix  # whoever makes a Remedy needs it
@@ -218,9 +219,16 @@ class Coded:
 class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     """One reason why a job has not started. Its stable `code` has an entry in docs/reference/causes.md.
 
-    `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
-    fact each. `objects` are the objects that it concerns, besides those in the clauses. `said` quotes a
-    Kubernetes component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
+    `summary` is the cause: one sentence that names the object, field or quantity that has to change, such as
+    `Secret hub-token does not exist`. Lists, alerts and agents show nothing else, so it has to be clear on
+    its own. It has about 150 characters at most, and no semicolon or colon. `clauses` are further facts, one
+    in each, and do not repeat the summary.
+
+    `members` are the groups or Pods that the cause is about, if that is not the job as a whole. Stories and
+    `rejections` tell two causes with one code apart by them, and never by the wording.
+
+    `objects` are the objects that it concerns, besides those in the sentences. `said` quotes a Kubernetes
+    component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
     `absent` has the objects whose absence is the cause, as in `DeviceClass gpu`.
 
@@ -242,7 +250,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     code: str
     status: Effect
     summary: Phrase
-    clauses: tuple[Phrase, ...]
+    clauses: tuple[Phrase, ...] = ()
+    members: tuple[Ref, ...] = ()
     objects: tuple[Ref, ...] = ()
     said: Quoted | None = None
     agrees: bool | None = None
@@ -265,7 +274,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     unread_kinds: tuple[str, ...] = ()
     """The kinds of a finding that `is_about_unread`."""
     endless: EndlessJobs | None = None
-    """The jobs without an owner that make this cause last. The summary names them."""
+    """The jobs without an owner that make this cause last."""
 
     @property
     def stage(self) -> Stage:
@@ -273,67 +282,55 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def facts(self) -> tuple[Phrase, ...]:
-        """The whole cause, which can be read without the summary."""
-        facts = self._facts_of_cause
-        if self.endless is None:
-            return facts
-        if self.shortage is None:
-            return *facts, RESTART_POLICY_ADVICE
-        count, *details = facts
-        is_summary = self.summary == (*count, "; ", *self.endless.describe())
-        return self.summary if is_summary else count, RESTART_POLICY_ADVICE, *details
+        """The whole cause: the summary, and then the details."""
+        return self.summary, *self.details
 
     @property
-    def _facts_of_cause(self) -> tuple[Phrase, ...]:
-        if self.shortage is None:
-            return self.clauses
+    def details(self) -> tuple[Phrase, ...]:
+        """The facts that the summary leaves out."""
+        endless = () if self.endless is None else (self.endless.describe(),)
+        return *endless, *self._details_of_shortage(), *self.clauses
+
+    def _details_of_shortage(self) -> Iterator[Phrase]:
         if isinstance(self.shortage, QuotaShortage):
-            return *quota_shortage_facts(self.shortage), *self.clauses
-        return describe_shortage(self.shortage), *shortage_details(self.shortage), *self.clauses
-
-    @property
-    def first_fact(self) -> Phrase:
-        """The first fact, with the fact that it announces if it ends with `:`. Empty without facts."""
-        facts = iter(self.facts)
-        first = next(facts, ())
-        second = next(facts, ())
-        return (*first, " ", *second) if second and _ends_with_colon(first) else first
+            yield from islice(quota_shortage_facts(self.shortage), 1, None)
+        elif self.shortage is not None:
+            counted = (describe_shortage(self.shortage), *shortage_details(self.shortage))
+            yield from (fact for fact in counted if fact != self.summary)
 
     def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> "Finding":
         """Return a copy that `shortage` explains. A shortage that stops the whole job is the summary."""
         if isinstance(shortage, QuotaShortage):
-            return msgspec.structs.replace(self, summary=describe_quota_shortage(shortage), shortage=shortage)
-        is_whole_cause = self.needs_change and not shortage.runs_in_turn
-        summary = describe_shortage(shortage) if is_whole_cause else self.summary
+            summary = describe_quota_shortage(shortage)
+            return msgspec.structs.replace(self, summary=summary, members=(), shortage=shortage)
         row = shortage.rows[0]
         resource = row.resource if row.usable and not is_unlisted(row.resource) else self.resource
-        return msgspec.structs.replace(self, summary=summary, shortage=shortage, resource=resource)
+        counted = msgspec.structs.replace(self, shortage=shortage, resource=resource)
+        if not self.needs_change or shortage.runs_in_turn:
+            return counted
+        summary = describe_shortage(shortage)
+        return msgspec.structs.replace(counted, summary=summary, members=tuple(refs_in([summary])))
 
     def with_endless_jobs(self, endless: EndlessJobs | None) -> "Finding":
-        """Return a copy whose summary names the `endless` jobs, if any. Its shortage must be final."""
+        """Return a copy that names the `endless` jobs, if any. Its shortage must be final."""
         if endless is None:
             return self
         cause = self if self.shortage is None else self.with_shortage(self.shortage.with_endless_jobs())
-        summary = (*cause.summary, "; ", *endless.describe())
-        return msgspec.structs.replace(cause, summary=summary, endless=endless)
+        return msgspec.structs.replace(cause, endless=endless)
 
     @property
     def sentence(self) -> Phrase:
-        """The summary and the clauses joined into one sentence. No `;` follows a clause ending in `:`."""
-        facts = self.facts
-        words = [] if self.summary in facts else list(self.summary)
-        gap = ": " if words else ""
-        if self.standing:
-            words.insert(0, f"it {self.standing}; ")
-        for clause in facts:
-            words += (gap, *clause)
-            gap = " " if _ends_with_colon(clause) else "; "
+        """The standing and all facts in one line. No `;` follows a clause that ends in `:`."""
+        words: list[str | Ref | Private | RefList] = [f"it {self.standing}; "] if self.standing else []
+        gap = ""
+        for fact in self.facts:
+            words += (gap, *fact)
+            gap = " " if _ends_with_colon(fact) else "; "
         return tuple(words)
 
-    def with_clauses_after_first(self, more: Iterable[Phrase]) -> "Finding":
-        """Return a copy with extra clauses after the first fact, where short output will not cut them."""
-        place = 2 if self.clauses and _ends_with_colon(self.clauses[0]) else 1
-        return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
+    def with_first_clauses(self, more: Iterable[Phrase]) -> "Finding":
+        """Return a copy with `more` ahead of its other clauses, where a short answer will not cut them."""
+        return msgspec.structs.replace(self, clauses=(*more, *self.clauses))
 
     def without_wait_remedy(self) -> "Finding":
         kept = tuple(each for each in self.remedies if each.kind != Fix.WAIT_FOR_JOBS)

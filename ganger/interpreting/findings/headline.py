@@ -37,9 +37,9 @@ def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def main_detail_of(cause: Finding) -> Phrase:
-    """Return the one fact that the summary lacks most. A lack of capacity often needs none."""
-    if cause.summary not in cause.facts:
-        return cause.first_fact
+    """Return the fact that adds most to the summary. A lack of capacity often needs none."""
+    if cause.shortage is None:
+        return next(iter(cause.clauses), ())
     return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
 
 

@@ -75,11 +75,11 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     status: Effect
     """What the finding means for the job."""
     text: str
-    """`standing`, `summary` and `clauses` as one sentence."""
+    """`standing` and `clauses` in one line."""
     summary: str
-    """The finding in a few words."""
+    """The cause in one sentence, which names the object, field or quantity that has to change."""
     clauses: tuple[str, ...]
-    """The details, one fact in each clause."""
+    """The whole cause, one fact in each clause. The first clause is the summary."""
     objects: tuple[str, ...]
     """The subjects of the objects that the finding names, as far as the reader may see them."""
     said: ShownQuote | None
@@ -99,7 +99,7 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def further_clauses(self) -> tuple[str, ...]:
-        """The clauses to show below the summary. That of a shortage is also its first clause."""
+        """The clauses to show below the summary."""
         return tuple(clause for clause in self.clauses if clause != self.summary)
 
     @property
@@ -108,8 +108,8 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def details(self) -> str:
-        """`text` without the standing and the summary, unless that is all."""
-        return self.text.removeprefix(f"it {self.standing}; ").removeprefix(f"{self.summary}: ")
+        """`text` without the standing."""
+        return self.text.removeprefix(f"it {self.standing}; ")
 
 
 class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
@@ -154,7 +154,7 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
     """Turn `finding` into text for `audience`, without the objects that this reader may not see."""
     facts = finding.facts
     endless = finding.endless.named if finding.endless else ()
-    refs = (*finding.objects, *refs_in((finding.summary, *facts)), *endless)
+    refs = (*finding.objects, *refs_in(facts), *endless)
     return ShownFinding(
         stage=finding.stage,
         code=finding.code,

@@ -12,7 +12,7 @@ from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.codes import Code, Trait
-from ganger.interpreting.findings.finding import Effect, Outlook, Stage, Topic
+from ganger.interpreting.findings.finding import Effect, Fix, Outlook, Stage, Topic
 from ganger.interpreting.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.read_kinds.events import is_eviction_event
@@ -31,6 +31,8 @@ _SIDE_REMARKS: Final = re.compile(
 )
 
 _STANDING_VERB: Final = re.compile(r"^(?:waits its turn|waits|does not run)")
+
+_MAX_OFFERED_REMEDIES: Final = 4
 
 _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 """The findings that still matter for a job that has started."""
@@ -96,23 +98,10 @@ def _state_with_outlook(answer: Brief, main: ShownFinding, state: str) -> str:
 
 
 def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
-    """Return the main finding's clauses; in a group tree, one is prefixed with the group that failed."""
-    if not (isinstance(answer, Explanation) and main.clauses):
-        return main.further_clauses
-    if answer.waits_for_victims and answer.note not in main.clauses:  # it says until when they may stay
-        return (*main.clauses, answer.note)
-    if main.shortage:
-        return main.further_clauses
-    is_placement = main.stage is Stage.SCHEDULING and main.status is not Effect.UNKNOWN
-    if is_placement and answer.cause is not None and answer.cause.path:
-        group = Ref.parse(answer.cause.path[-1])
-        if group.kind != "Pod" and group.subject != answer.object.subject:
-            title = answer.title_of(group.subject, f"{group.kind} {group.name}")
-            own = next((each for each in main.clauses if each in answer.cause.clauses), None)
-            if own is not None and own.startswith(f"{title} "):
-                return main.clauses
-            return tuple(f"{title}: {each}" if each == own else each for each in main.clauses)
-    return main.clauses
+    """Return the facts to show below the headline. While victims end, the note says until when."""
+    if isinstance(answer, Explanation) and answer.waits_for_victims and answer.note not in main.clauses:
+        return (*main.further_clauses, answer.note)
+    return main.further_clauses
 
 
 def findings_to_show(answer: Brief) -> tuple[ShownFinding, ...]:
@@ -216,6 +205,18 @@ def format_pod_counts(answer: Brief) -> str:
 
 def remedies_of(answer: Explanation) -> list[HelpfulChange]:
     return distinct_remedies(answer.would_help)
+
+
+def offered_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
+    """Return the remedies that a short answer offers, in the terminal, on a page and to an agent.
+
+    A command that deletes running work is given only with the first remedy.
+    """
+    offered = [each for each in distinct_remedies(changes) if each.level == 1][:_MAX_OFFERED_REMEDIES]
+    return [
+        replace(each, commands=()) if place and each.loses and each.kind == Fix.DELETE.json_name else each
+        for place, each in enumerate(offered)
+    ]
 
 
 def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:

@@ -72,7 +72,7 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
             phrase=("submit ", case.job.parts[0].ref, f" again{step}"),
             is_exact_repair=True,
         )
-    told = cause.with_clauses_after_first([(*names, f" {differ}: {outdated[pods[0]]}")])
+    told = cause.with_first_clauses([(*names, f" {differ}: {outdated[pods[0]]}")])
     return [replace(told, remedies=(remedy, *cause.remedies)) if each is cause else each for each in findings]
 
 

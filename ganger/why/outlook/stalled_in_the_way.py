@@ -38,7 +38,7 @@ def with_stalled_jobs_in_the_way(case: Case, findings: Sequence[Finding]) -> lis
     else:
         stalled = list(filter(None, [why_job_never_ends(case, prospect.blocker)]))
     cause = prospect.counterpart_in(findings) or findings[0]
-    explained = cause.with_clauses_after_first(each.clause for each in stalled[:_MAX_JOBS_DESCRIBED])
+    explained = cause.with_first_clauses(each.clause for each in stalled[:_MAX_JOBS_DESCRIBED])
     main, *others = (explained if each is cause else each for each in findings)
     return [structs.replace(main, remedies=(*_stalled_job_remedies(stalled), *main.remedies)), *others]
 

@@ -7,10 +7,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.counterfactuals.search_budget import SearchBudget
-from ganger.domain.kube.phrase import Phrase
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.interpreting.findings.headline import main_detail_of
 from ganger.trial.setbacks import relies_on_node_recovery
 from ganger.trial.trial import budget_interrupts_cel
 from ganger.why.case.case import Case
@@ -133,15 +131,7 @@ def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     blocker = next((each for each in blocking if each.stage is not Stage.STARTUP), None)
     if blocker is None:
         return replace(remedy, proved=proved, remains=(), remaining_code=None)
-    return replace(remedy, proved=proved, remains=_describe_blocker(blocker), remaining_code=blocker.code)
-
-
-def _describe_blocker(blocker: Finding) -> Phrase:
-    """Return the summary. That of a refused Pod names no cause, so the cause is added."""
-    is_refusal = blocker.stage is Stage.CREATION and not blocker.is_contention
-    if is_refusal and (cause := main_detail_of(blocker)):
-        return (*blocker.summary, ": ", *cause)
-    return blocker.summary
+    return replace(remedy, proved=proved, remains=blocker.summary, remaining_code=blocker.code)
 
 
 def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remedy:

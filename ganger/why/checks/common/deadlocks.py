@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec import structs
 
-from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few, refs_in
 from ganger.domain.kube.wording import by_count
 from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
@@ -31,6 +31,7 @@ def deadlock_finding(
         code=code,
         status=Effect.BLOCKS,
         summary=(job, " is in a deadlock with ", *names),
+        members=tuple(refs_in([(job, *names)])),
         clauses=(
             (job, *needs),
             (*names, f" {by_count(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either"),

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref
 from ganger.interpreting.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.interpreting.findings.headline import main_detail_of, sort_headline_first
+from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
@@ -23,9 +23,8 @@ class Obstacle(NamedTuple):
 
     @property
     def reason(self) -> Private:
-        """The cause as the end of a clause about the object: `: it crashed at the start; container …`."""
-        facts = filter(None, (self.cause.summary, main_detail_of(self.cause)))
-        return self._private(": ", "; ".join(map(self._render, facts)))
+        """The cause as the end of a clause about the object: `: Secret hub-token does not exist`."""
+        return self._private(": ", self._render(self.cause.summary))
 
     def remedy(self, kind: RemedyKind) -> Remedy:
         """Return the first cure of the cause, if it has one, and the command for the whole answer."""

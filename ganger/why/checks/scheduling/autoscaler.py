@@ -79,9 +79,9 @@ class AutoscalerReportCheck(Check):
         own_count = len({each.key for each in case.job.pods} & {each.key for each, _ in refused})
         found = no_scale_up_finding(case, own_count, answer.autoscaler, obstacle, answer.said)
         if not own_count:
-            found = replace(
-                found, summary=("its gang needs ", case.job_of(pod), ", which cannot get a new node")
-            )
+            member = case.job_of(pod)
+            summary = ("its gang needs ", member, ", which cannot get a new node")
+            found = replace(found, summary=summary, members=(member,))
         if answer.autoscaler == KARPENTER and _are_suitable_nodes_outside_pools(case, pod):
             found = replace(found, allows_manual_nodes=True)
         more = [(_describe_coming_nodes(coming),)] if coming else []

@@ -32,7 +32,7 @@ def with_cause_of_missing_members(case: Case, group: Group, finding: Finding) ->
                 clause = (job, " has not created the missing Pods: ", *cause.summary)
                 facts = (each for each in cause.facts if each != cause.summary)
                 remedies = tuple(replace(each, edits=()) for each in cause.remedies)
-                finding = finding.with_clauses_after_first([clause, *facts])
+                finding = finding.with_first_clauses([clause, *facts])
                 return replace(
                     finding, said=cause.said or finding.said, agrees=cause.agrees, remedies=remedies
                 )

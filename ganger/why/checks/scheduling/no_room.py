@@ -81,21 +81,24 @@ class PodsDoNotFitCheck(Check):
         status = Effect.BLOCKS
         summary = pods_summary_phrase(case, number, "does not fit", "do not fit")
         clauses: tuple[Phrase, ...] = ()
+        members: tuple[Ref, ...] = ()
         if group := blocking_group_of(case, analysis.cause):
             who = "it" if group.subject == case.ref.subject else Ref.parse(group.subject)
+            members = () if isinstance(who, str) else (who,)
             if group.kind == POD_GROUP and not case.state.forest.has_quorum(group):
                 summary = (who, " has too few Pods")
             elif who != "it":
                 summary = ("the Pods of ", who, " do not fit")
         victims = () if analysis.preemption is None else analysis.preemption.victims
         if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
+            members = ()
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
             summary = pods_summary_phrase(case, number, "cannot be scheduled", "cannot be scheduled")
         elif _would_preempt(unit) and not _may_count_on_preemption(case, unit):
             although = "although evicting Pods of lower priority would make room"
             clauses = ((f"{unit.scheduler} has not preempted, {although}",),)
         elif _would_preempt(unit):
-            code, status = Code.SCHEDULING_PREEMPTION, Effect.WAITS
+            code, status, members = Code.SCHEDULING_PREEMPTION, Effect.WAITS, ()
             summary = pods_summary_phrase(case, number, "waits for a preemption", "wait for a preemption")
             which = " of lower priority" if _victims_have_lower_priority(unit, victims) else ""
             lower = f"it fits after evicting {count_noun(len(victims), 'Pod')}{which}"
@@ -114,6 +117,7 @@ class PodsDoNotFitCheck(Check):
             status=status,
             summary=summary,
             clauses=clauses,
+            members=members,
             said=unit.reported.refusal_quote,
             agrees=None if unit.is_scheduled_by_ganger else _agrees_with_scheduler(unit),
             is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,

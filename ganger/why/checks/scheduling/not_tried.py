@@ -239,6 +239,7 @@ def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group,
     finding = _not_tried_finding(
         unit, Code.SCHEDULING_MINIMUM, summary, describe(group), *cause.clauses[1:], *above
     )
+    finding = replace(finding, members=() if isinstance(who, str) else (who,))
     if group.kind == POD_GROUP:
         return with_cause_of_missing_members(case, group, finding)
     return _with_missing_children(case, group, finding)
