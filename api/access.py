@@ -63,7 +63,7 @@ class Unauthorized(Refused):
 
     reason = "Unauthorized"
 
-    def __init__(self, message: str = "the token has expired, or is not one for this server") -> None:
+    def __init__(self, message: str = "the token has expired, or is not valid for this server") -> None:
         super().__init__(message)
 
 
@@ -98,7 +98,9 @@ class AccessPolicy:
     def check_writable(self) -> None:
         """Raise Forbidden if the server must not write."""
         if self.read_only:
-            raise Forbidden("forbidden: this server changes nothing: it runs with --read-only or -f")
+            raise Forbidden(
+                "forbidden: this server accepts no changes, because it runs with --read-only or -f"
+            )
 
 
 class UserAccess:

@@ -237,7 +237,7 @@ class SharedSearches:
         idlest = min(rivals, key=lambda each: each.looked_at)
         if self.now_us() - idlest.looked_at < ABANDONED_US:
             raise TooManyRequests("the server is busy with other searches for changes: try again later")
-        self._drop(idlest, "the search has made room for another search: try again")
+        self._drop(idlest, "the search was stopped in favor of another search: try again")
 
     def _run(self, search: SharedSearch, work: ChangesSearch) -> None:
         throttle = LimitedThrottle()
@@ -265,7 +265,7 @@ class SharedSearches:
 
     def _drop_if_idle(self, search: SharedSearch) -> None:
         if search.work is not None and self.now_us() - search.looked_at >= IDLE_US:
-            self._drop(search, "the search has ended, since no request came for a minute: try again")
+            self._drop(search, "the search was stopped, because no request came for a minute: try again")
 
     def _drop(self, search: SharedSearch, reason: str) -> None:
         """Forget a search. If it runs, it ends, and its requests get the `reason`."""

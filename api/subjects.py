@@ -63,7 +63,7 @@ def _require_scope(kind: Kind, *, namespaced: bool) -> Kind:
     if kind.namespaced and not namespaced:
         raise WrongPath(f"{kind.plural} are in namespaces")
     if namespaced and not kind.namespaced:
-        raise WrongPath(f"{kind.plural} are in no namespace")
+        raise WrongPath(f"{kind.plural} are not namespaced")
     return kind
 
 

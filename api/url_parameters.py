@@ -21,7 +21,7 @@ from ganger.worker.cluster import Cluster
 
 AT_HELP = f"as of {MOMENT_FORMS}; now if left out"
 
-TYPES_HELP = "only events of this type, such as `GroupAttempted`; repeatable"
+TYPES_HELP = "only events of this type, such as `GroupAttempted`; can be repeated"
 
 MAX_INT64 = 2**63 - 1
 """The largest number in Kubernetes' API."""

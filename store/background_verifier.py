@@ -81,7 +81,7 @@ class BackgroundVerifier:
                 self._recheck_unstored_marks()
                 has_worked = self._verify_next_page()
             except StoreError as error:
-                logger.warning("the verification of old events pauses: %s", error)
+                logger.warning("the verification of old events is paused: %s", error)
                 pause_s = RETRY_S
             else:
                 pause_s = PAUSE_FACTOR * (time.thread_time() - began) if has_worked else IDLE_S

@@ -32,8 +32,8 @@ from ganger.store.snapshots import Snapshots
 from ganger.store.verify import Progress, find_damage, verify_events_after
 
 _NOT_MARKED: Final = (
-    "cluster %r could not be marked as damaged, so its writers may go on. That needs the right to update the"
-    " columns damage and found_damage of the table streams: %s"
+    "cluster %r could not be marked as damaged, so its writers may continue. Marking it needs the "
+    "permission to update the columns damage and found_damage of the table streams: %s"
 )
 
 logger = logging.getLogger("ganger.store")

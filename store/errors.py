@@ -64,7 +64,7 @@ class UnreadableSpan(NamedTuple):
 
     def describe_readable_moments(self) -> str:
         earlier = f"up to {self._describe_start()}, and " if self.after else ""
-        return f"Answers are possible {earlier}from {self._describe_end()} on"
+        return f"ganger can answer {earlier}from {self._describe_end()} on"
 
     def _describe_start(self) -> str:
         return _describe_moment(self.after, self.after_us) if self.after else "the beginning of the log"
@@ -86,7 +86,7 @@ class DamagedEvent(CorruptLog):
     position: int
 
     def __init__(self, stream: str, position: int, fault: str, span: UnreadableSpan | None = None) -> None:
-        advice = f"The log of cluster {stream!r} is damaged there: `ganger log verify` names the way out"
+        advice = f"The log of cluster {stream!r} is damaged there: `ganger log verify` says how to recover"
         if span is not None:
             advice += f". {span.describe_readable_moments()}"
         super().__init__(f"{fault}. {advice}", position=position)
@@ -115,18 +115,19 @@ class DamageFound(CorruptLog):
 
 def describe_harmful_damage(stream: str, fault: str) -> str:
     return (
-        f"{fault}. The log of cluster {stream!r} is damaged, and its present state may rest on that, so no"
-        " Pod is bound. To go on, keep this store as evidence, run `ganger db backup --salvage FILE`, and"
-        " restore FILE into a new store. If you repair this store instead, run `ganger log verify` afterwards"
+        f"{fault}. The log of cluster {stream!r} is damaged, and its current state may be affected, so no "
+        "Pod is bound. To recover, keep this store as evidence, run `ganger db backup --salvage FILE`, and "
+        "restore FILE into a new store. If you repair this store instead, run `ganger log verify` "
+        "afterwards"
     )
 
 
 def describe_harmless_damage(stream: str, fault: str) -> str:
     return (
-        f"{fault}. The history of cluster {stream!r} is damaged there, and cannot be read. Its present state"
-        " is intact, so writes go on. Copy this store as evidence. Then repair it and run"
-        " `ganger log verify`, or let a prune remove the damage. Until then, keep your backups, and make"
-        " new ones with `ganger db backup --salvage FILE`"
+        f"{fault}. The history of cluster {stream!r} is damaged there, and cannot be read. Its current "
+        "state is intact, so writes continue. Copy this store as evidence. Then repair it and run `ganger "
+        "log verify`, or let a prune remove the damage. Until then, keep your backups, and make new ones "
+        "with `ganger db backup --salvage FILE`"
     )
 
 

@@ -82,7 +82,7 @@ class Requirement(NamedTuple):
 
     def describe(self) -> str:
         """Complete a sentence whose subject is a store or a backup."""
-        return f"needs ganger {self.release} or newer, since it has {self.feature}"
+        return f"needs ganger {self.release} or newer, because it has {self.feature}"
 
 
 def schema_feature(revision: str) -> str:

@@ -39,8 +39,8 @@ def current_revision(connection: Connection, where: str) -> str | None:
     foreign = names if connection.dialect.name == "sqlite" else names & set(metadata.tables)
     if foreign:
         raise NotAStore(
-            f"the database {where} is not a store of ganger, it has a table {min(foreign)!r}:"
-            " use another database"
+            f"the database {where} is not a ganger store, because it has a table {min(foreign)!r}: use "
+            "another database"
         )
     return None
 

@@ -42,7 +42,7 @@ class RewindDetector:
         if stored.position > seen.position > 0:
             there = hash_at(seen.position)
         if seen.position and there not in (None, seen.hash):
-            raise self.record_rewind(f"its log has another event at position {seen.position} than before")
+            raise self.record_rewind(f"its log now has a different event at position {seen.position}")
         self.advance_head(stored)
 
     def advance_head(self, head: LogHead) -> None:
@@ -59,5 +59,5 @@ class RewindDetector:
         with self._lock:
             if self.loss is None:
                 self.loss = f"the store of cluster {self._stream!r} went back (failover or restore?): {sign}"
-                log.warning("%s; ganger goes on from what the store has now", self.loss)
+                log.warning("%s; ganger continues from what the store has now", self.loss)
             return StoreWentBack(self.loss)

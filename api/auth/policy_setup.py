@@ -49,7 +49,7 @@ def require_auth_if_exposed(options: ServerOptions, address: str) -> None:
             "give --auth kubernetes, --auth FILE, or --auth none to allow everything to everyone"
         )
     if options.auth == NO_AUTH:
-        log.warning("--auth none: everyone who reaches this server has all rights")
+        log.warning("--auth none: everyone who can reach this server has full access")
     elif options.tls_cert is None:
         log.warning("without --tls-cert, tokens reach this server in plain text")
 

@@ -150,7 +150,7 @@ class KubernetesAuthority:
             return recent.get_or_compute(sha256(review).digest(), partial(self._post_review, path, review))
         except ClusterError as error:
             log.warning("%s", error)
-            raise ServiceUnavailable("rights cannot be checked now; see the server's log") from error
+            raise ServiceUnavailable("permissions cannot be checked now; see the server's log") from error
 
     def _post_review(self, path: str, review: bytes) -> _ReviewStatus:
         try:

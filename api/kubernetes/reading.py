@@ -62,7 +62,7 @@ class ListQuery(GetQuery, Selectors):
     resource_version_match: str | None = Field(
         None, alias="resourceVersionMatch", description="`Exact`: as of that position; else `NotOlderThan`"
     )
-    limit: int = Field(0, ge=0, le=MAX_INT64, description="at most so many; 0 for all")
+    limit: int = Field(0, ge=0, le=MAX_INT64, description="the maximum number of items; 0 for all")
     resume: str = Field("", alias="continue", description="the token of the previous page")
     watch: bool = Field(False, description="follow the list: a line of JSON for each change")
     allow_watch_bookmarks: bool = Field(

@@ -81,7 +81,12 @@ class _SchedulerLoopCollector(Collector):
             blocked.add_metric([cluster, reason], obstacle is not None and obstacle.reason == reason)
         yield from (leads, blocked)
         for family, name, text, value in (
-            (GaugeMetricFamily, "short_gangs", "Gangs bound in part", figures.short_gangs * figures.leads()),
+            (
+                GaugeMetricFamily,
+                "short_gangs",
+                "Gangs that are only partly bound",
+                figures.short_gangs * figures.leads(),
+            ),
             (CounterMetricFamily, "status_failures", "Failed status updates", figures.status_failures),
             (CounterMetricFamily, "dropped_events", "Dropped Kubernetes Events", figures.dropped_events),
         ):

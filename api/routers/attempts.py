@@ -57,7 +57,7 @@ class AttemptQuery(SelectionQuery):
     outcome: str | None = Field(None, description=f"only attempts with this outcome: {', '.join(_OUTCOMES)}")
     after: int = Field(0, ge=0, description="only attempts after this position")
     before: int | None = Field(None, ge=1, description="only attempts before this position")
-    limit: int = Field(100, ge=1, le=10_000, description="at most so many")
+    limit: int = Field(100, ge=1, le=10_000, description="the maximum number of items")
 
 
 @router.get(
@@ -66,7 +66,10 @@ class AttemptQuery(SelectionQuery):
     responses=openapi_responses(AttemptPage, 400, 404, 410, 429),
 )
 def attempts(request: Request, served: ExistingCluster, query: Annotated[AttemptQuery, Query()]) -> Response:
-    """Each with its findings. `/attempts/{position}` also has the decision. A recorded cluster has advice."""
+    """Scheduling attempts with their findings. `/attempts/{position}` also returns the decision.
+
+    For a recorded cluster, these are the decisions that ganger would have made.
+    """
     if query.outcome not in (None, *_OUTCOMES):
         raise bad_value_error("outcome", query.outcome, f"must be one of {', '.join(_OUTCOMES)}")
     check_not_future(served.cluster, query.after, "after")

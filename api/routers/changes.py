@@ -27,7 +27,7 @@ from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.history.times.moments import MOMENT_FORMS, as_start_of_period
 
 _OWN_JOBS_NOTE: Final = "The answer has only the jobs of the namespaces in which you may list Pods."
-_GOES_ON_NOTE: Final = "The server goes on searching. Ask again within a minute to get the whole answer."
+_GOES_ON_NOTE: Final = "The server is still searching. Ask again within a minute to get the whole answer."
 
 _LOOK_INTERVAL_S: Final = 1.0
 """So often a waiting request keeps its search alive, and checks that its client is still there."""
@@ -41,9 +41,12 @@ class ChangesQuery(BaseModel):
     since: str | None = Field(None, description=f"{MOMENT_FORMS}; 24 hours before `until` if left out")
     until: str | None = Field(None, description=f"{MOMENT_FORMS}; now if left out")
     position: int | None = Field(
-        None, ge=1, le=MAX_INT64, description="only this operation, with its changes and remedies"
+        None,
+        ge=1,
+        le=MAX_INT64,
+        description="only the change at this position, with its objects and remedies",
     )
-    all: bool = Field(False, description="also the operations without a victim")
+    all: bool = Field(False, description="also the changes that affected no job")
     asked: int | None = Field(
         None, ge=0, le=MAX_INT64, description="to ask again after a partial answer: its `progress.asked`"
     )
@@ -60,7 +63,7 @@ class _QueryWithDeadline(ChangesQuery):
 
 @router.get(
     "/changes",
-    summary="Changes, and the jobs that they hurt",
+    summary="Changes, and the jobs that they affected",
     responses=openapi_responses(Changes, 400, 404, 410, 429),
 )
 async def changes(
@@ -69,7 +72,7 @@ async def changes(
     served: ExistingCluster,
     query: Annotated[_QueryWithDeadline, Query()],
 ) -> Response:
-    """The operations of a period that stopped a job, or that keep a job or its next run from starting."""
+    """The changes in a period that stopped a job, or that keep a job or its next run from starting."""
     answer = await wait_for_changes(request, clusters.searches, served, query, query.deadline)
     if answer.progress is not None:
         answer = replace(answer, notes=(*answer.notes, _GOES_ON_NOTE))

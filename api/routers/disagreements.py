@@ -29,9 +29,9 @@ def list_disagreements(
     served: ExistingCluster,
     since: Bound = None,
     until: Bound = None,
-    limit: Annotated[int, Query(ge=1, le=100, description="at most so many")] = 20,
+    limit: Annotated[int, Query(ge=1, le=100, description="the maximum number of items")] = 20,
 ) -> Response:
-    """Each with the smallest manifests that show it. For clusters that another scheduler runs."""
+    """Each case with the smallest manifests that reproduce it. For clusters with another scheduler."""
     cluster = served.cluster
     first, last = (
         parse_optional_moment(cluster, "since", since, may_precede=True),

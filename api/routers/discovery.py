@@ -25,7 +25,7 @@ router = APIRouter(tags=["discovery"])
 
 @router.get("/version", summary="The version of the API")
 async def version() -> Response:
-    """The version of Kubernetes whose API this server has; `gitVersion` also has that of ganger."""
+    """The version of Kubernetes whose API this server serves. `gitVersion` includes ganger's version."""
     major, minor = KUBERNETES_VERSION
     shown = {"major": major, "minor": minor, "gitVersion": f"v{major}.{minor}.0+ganger-{VERSION}"}
     return json_reply(dict.fromkeys(_BUILD_FIELDS, "") | shown)
@@ -91,7 +91,7 @@ async def core_openapi(version: str) -> Response:
 
 @router.get("/openapi/v3/apis/{group}/{version}", summary="OpenAPI of a group in a version")
 async def group_openapi(group: str, version: str) -> Response:
-    """The same for the other groups."""
+    """The OpenAPI document of one version of an API group."""
     return _openapi_response(f"apis/{group}/{version}")
 
 

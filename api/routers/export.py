@@ -55,7 +55,7 @@ async def _acquire_export_slot(request: Request) -> AsyncIterator[None]:
     dependencies=[Depends(_acquire_export_slot)],
 )
 def export(served: ExistingCluster, since: Since = None, until: Until = None) -> Response:
-    """The format `ganger-log`. The first line names the last position and hash, so a cut file is noticed."""
+    """The format `ganger-log`. Its first line has the last position and hash, so truncation is detected."""
     cluster = served.cluster
     if cluster.log.head().position == 0:
         raise NotFound(f'cluster "{cluster.log.stream}" has no events')

@@ -39,7 +39,7 @@ class FindQuery(BaseModel):
     "/find", summary="What a name means", responses=openapi_responses(ResolvedName, 400, 404, 410, 429)
 )
 def find_name(request: Request, served: ExistingCluster, query: Annotated[FindQuery, Query()]) -> Response:
-    """The job or the object that the command would take for a name, also if it is deleted."""
+    """The job or object that a name resolves to on the command line, even if it was deleted."""
     cluster = served.cluster
     now = present_time(cluster) if query.at is None else parse_moment(cluster, query.at).now
     with add_gaps_to_not_found(cluster, now):

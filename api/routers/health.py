@@ -28,7 +28,7 @@ async def livez(request: Request, clusters: AllClusters) -> Response:
 @router.head("/readyz", include_in_schema=False)
 @router.head("/healthz", include_in_schema=False)
 @router.get("/readyz", summary="Readiness", response_class=PlainTextResponse)
-@router.get("/healthz", summary="The same", response_class=PlainTextResponse)
+@router.get("/healthz", summary="Readiness, the same as /readyz", response_class=PlainTextResponse)
 async def readyz(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 503 and the errors: of the store, of logs that refuse writes, and of stopped workers."""
     failed = _ended_worker_errors(clusters)
@@ -41,7 +41,9 @@ async def readyz(request: Request, clusters: AllClusters) -> Response:
     if clusters.health.current_error is not None:
         failed.append(f"[-]the store cannot be used: {clusters.health.current_error}")
     if clusters.store.change_feed.failure is not None:
-        failed.append(f"[-]what other processes append is not noticed: {clusters.store.change_feed.failure}")
+        failed.append(
+            f"[-]what other processes append cannot be followed: {clusters.store.change_feed.failure}"
+        )
     return _probe_response(request, failed, 503)
 
 

@@ -59,17 +59,17 @@ class HistoryQuery(BaseModel):
 
     after: int = Field(0, ge=0, description="only events after this position")
     before: int | None = Field(None, ge=1, description="only events before this position")
-    limit: int = Field(100, ge=1, le=LARGEST_PAGE, description="at most so many")
+    limit: int = Field(100, ge=1, le=LARGEST_PAGE, description="the maximum number of items")
     since: str | None = Field(None, description=f"from this time on: {MOMENT_FORMS}")
     until: str | None = Field(None, description=f"up to and including this time: {MOMENT_FORMS}")
     at: str | None = Field(None, description="the same as `until`")
     type: list[str] = Field([], description=TYPES_HELP)
     uid: str | None = Field(None, description="if the name was used again, only the object with this uid")
-    order: Literal["oldest", "newest"] = Field("oldest", description="which come first")
+    order: Literal["oldest", "newest"] = Field("oldest", description="which items come first")
     view: Literal["story", "entries"] | None = Field(
         None,
-        description="`story`: few items, with findings for rejections; `entries`: a sentence for each event; "
-        "if left out: the stored events",
+        description="`story`: a summary, with the findings of each rejection; `entries`: a sentence for "
+        "each event; if left out: the stored events",
     )
 
     def to_question(self, cluster: Cluster) -> HistoryQuestion:
@@ -131,7 +131,7 @@ def history(
 def history_cluster_wide(
     request: Request, served: ExistingCluster, kind: str, name: str, query: History, known: IfNoneMatch = None
 ) -> Response:
-    """The same for nodes and other kinds that are in no namespace."""
+    """All events and attempts of a node or another cluster-scoped object."""
     return _history_response(
         request, served.cluster, Ref(parse_history_kind(kind, namespaced=False).name, "", name), query, known
     )

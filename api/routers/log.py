@@ -51,7 +51,7 @@ class LogQuery(SelectionQuery):
     )
     type: list[str] = Field([], description=TYPES_HELP)
     after: int = Field(0, ge=0, description="only events after this position")
-    limit: int = Field(100, ge=1, le=10_000, description="at most so many")
+    limit: int = Field(100, ge=1, le=10_000, description="the maximum number of items")
 
 
 class _LogRoute(LimitedRoute):
@@ -77,7 +77,7 @@ def log(
     accept: Accept = JSON,
     last_event_id: LastEventId = None,
 ) -> Response:
-    """Oldest first, byte for byte. As server-sent events, the id of each is its position.
+    """The events exactly as stored, oldest first. As server-sent events, the id of each is its position.
 
     They have no names, so `onmessage` of an `EventSource` gets them all.
     """
@@ -117,7 +117,7 @@ def _start_position(cluster: Cluster, after: int, last_event_id: str | None) -> 
 
 @router.get("/log/head", summary="The newest event", responses=openapi_responses(Head, 404))
 def head(served: ExistingCluster) -> Response:
-    """Position, hash and time. If you note the hash, you can find any later change of older events."""
+    """Position, hash and time. Keep the hash to detect any later change to older events."""
     newest = served.cluster.log.head()
     return json_reply(_position_hash_and_time(newest.position, newest.hash, newest.at))
 

@@ -17,14 +17,19 @@ from ganger.queue.listing import queue_listing_of
 from ganger.quota.listing import QuotaListing
 from ganger.quota.tree import build_quota_listing, filter_listing
 
-Wide = Annotated[bool, Query(description="also which jobs use what each entity lacks, and which overtook it")]
+Wide = Annotated[
+    bool,
+    Query(
+        description="also the jobs that use the capacity that each entry needs, and those that overtook it"
+    ),
+]
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastStateRoute)
 
 
 @router.get("/queue", summary="The queue", responses=openapi_responses(QueueListing, 400, 404, 410, 429))
 def queue(served: ExistingCluster, at: At = None, wide: Wide = False) -> Response:
-    """All single Pods and groups that wait, by lane, in the order in which they will be tried."""
+    """All waiting groups and single Pods, by queue state, in the order in which they will be tried."""
     with state_as_of(served.cluster, at) as (state, now):
         line = queue_listing_of(served.cluster, state, now, wide=wide)
     return json_reply(line)

@@ -94,7 +94,10 @@ class RejectionQuery(FilterQuery):
     after: int = Field(0, ge=0, description="only rejections after this position")
     before: int | None = Field(None, ge=1, description="only rejections before this position")
     limit: int | None = Field(
-        None, ge=1, le=10_000, description=f"at most so many; by default {_PAGE_SIZE}, or all counts"
+        None,
+        ge=1,
+        le=10_000,
+        description=f"the maximum number of items; by default {_PAGE_SIZE}, or all counts",
     )
     order: Literal["oldest", "newest"] = Field("oldest", description="which rejections come first")
 
@@ -108,7 +111,7 @@ class RejectionQuery(FilterQuery):
 def rejections(
     request: Request, served: ExistingCluster, query: Annotated[RejectionQuery, Query()]
 ) -> Response:
-    """The refusals by schedulers, by queues such as Kueue, and by the API server when Pods are created."""
+    """The rejections by schedulers, by queues such as Kueue, and by the API server when Pods are created."""
     cluster = served.cluster
     check_not_future(cluster, query.after, "after")
     default_limit = _PAGE_SIZE if query.by is None else None

@@ -34,10 +34,12 @@ def report(
     served: ExistingCluster,
     since: Edge = None,
     until: Edge = None,
-    by: Annotated[GroupBy, Query(description=f"what a group is: {ALL_GROUPINGS}")] = "namespace",
+    by: Annotated[
+        GroupBy, Query(description=f"the property to group the jobs by: {ALL_GROUPINGS}")
+    ] = "namespace",
     namespace: NamespaceFilter = None,
 ) -> Response:
-    """Which jobs had the GPUs in a window of time, how long jobs waited, and how many GPUs were idle."""
+    """Which jobs used the GPUs in a period, how long jobs waited, and how many GPUs were idle."""
     check_grouping(by)
     access, cluster = user_access_of(request), served.cluster
     first, last = parse_time(cluster, "since", since), parse_time(cluster, "until", until)

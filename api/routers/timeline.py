@@ -23,7 +23,7 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRout
 
 Since = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; a day before the end if left out")]
 Until = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; now if left out")]
-Points = Annotated[int, Query(ge=MIN_POINTS, le=MAX_POINTS, description="at most so many samples")]
+Points = Annotated[int, Query(ge=MIN_POINTS, le=MAX_POINTS, description="the maximum number of samples")]
 About = Annotated[
     str | None,
     Query(alias="object", description="a job, a gang or a Pod, such as ml/train: also its attempts"),
@@ -46,7 +46,7 @@ def cluster_over_time(
     about: About = None,
     gpus: Annotated[bool, Query(description="count GPU cards, even if that takes long")] = False,
 ) -> Response:
-    """What nodes have, what is in use and what waits, at round times; and what happened to an object."""
+    """Samples of capacity, usage and waiting requests at round times, and what happened to an object."""
     cluster = served.cluster
     first = parse_optional_moment(
         cluster, *pick_aliased_parameter("since", since, "from", from_), may_precede=True

@@ -79,8 +79,7 @@ _BODY = {media_type: {"schema": request_body_schema(WhatIfRequest)} for media_ty
     openapi_extra={"requestBody": {"required": True, "content": _BODY}},
 )
 async def what_if(request: Request, served: ExistingCluster) -> Response:
-    """The groups and single Pods that the change affects. It is tried on a copy; the cluster stays as it
-    is."""
+    """The groups and single Pods that the change affects. The change is only simulated."""
     question = _parse_request(await parse_body_object(request) or {})
     async with concurrency_limits_of(request).questions.acquire(request):
         return json_reply(await run_in_threadpool(_run_whatif, served.cluster, question, request))

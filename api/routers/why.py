@@ -44,8 +44,8 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRout
 Level = Annotated[
     int,
     Query(
-        description="0: verdict and summary; 1: also members, reasons and the tree; 2: also nodes, topology "
-        "domains and preemption; 3: also every node with its scores"
+        description="0: `verdict` and `summary`; 1: also members, causes and the tree; 2: also nodes, "
+        "topology domains and preemption; 3: also every node with its scores"
     ),
 ]
 Deadline = Annotated[
@@ -53,12 +53,12 @@ Deadline = Annotated[
     Query(
         ge=0,
         le=50,
-        description="seconds to search for changes that would help; 0: no search; "
-        "if left out: a number of tries with a repeatable result",
+        description="seconds to search for remedies; 0: no search; if left out: a fixed number of "
+        "simulations, which gives a repeatable result",
     ),
 ]
 ChangeName = Annotated[
-    str, Query(description="the `kind` of a change in `wouldHelp`; `delete.2` for the second one of a kind")
+    str, Query(description="the `kind` of a remedy in `wouldHelp`; `delete.2` for the second one of a kind")
 ]
 
 _WHY: dict[str, Any] = {
@@ -106,14 +106,14 @@ def why_it_is_cluster_wide(
     level: Level = 1,
     deadline: Deadline = None,
 ) -> Response:
-    """The same for nodes and other kinds that are in no namespace."""
+    """The explanation of a node or another cluster-scoped object."""
     question = _build_remedy_question(served, parse_path_kind(kind, namespaced=False), name, at)
     return _object_explanation_response(request, served, question, level, deadline)
 
 
 @router.get(
     "/namespaces/{namespace}/{kind}/{name}/whatif",
-    summary="Effects of a change that would help",
+    summary="Effects of a remedy",
     responses=openapi_responses(TriedHelp, 400, 404, 410, 429),
 )
 def what_if_helped(
@@ -125,7 +125,7 @@ def what_if_helped(
     change: ChangeName,
     at: At = None,
 ) -> Response:
-    """When the object starts without and with a change from `wouldHelp`, and which jobs gain and lose."""
+    """When the object starts with and without a remedy from `wouldHelp`, and which jobs gain and lose."""
     found = parse_path_kind(kind, namespaced=True)
     question = _build_remedy_question(served, found, found.key_of(namespace, name), at)
     return json_reply(
@@ -256,7 +256,9 @@ def visible_unstarted_jobs(
         state=state,
     )
     if namespace is None and not user_access_of(request).sees_all:
-        jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))
+        jobs = replace(
+            jobs, lacks=(*jobs.lacks, "the answer covers only the namespaces in which you may list Pods")
+        )
     return jobs
 
 

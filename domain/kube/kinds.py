@@ -310,12 +310,14 @@ def kind_of(manifest: Mapping[str, Any]) -> Kind:
     name, api_version = manifest.get("kind"), manifest.get("apiVersion")
     for field, value in (("kind", name), ("apiVersion", api_version)):
         if not isinstance(value, str) or not value:
-            raise BadRequest(f"{field}: Required value: an object says its apiVersion and kind")
+            raise BadRequest(f"{field}: Required value: every object must have an apiVersion and a kind")
     kind = _BY_GROUP_VERSION.get((str(api_version), str(name)))
     if kind is None:
         known = [version for version, known in _BY_GROUP_VERSION if known == name]
         takes = (
-            f"it is taken in {' and '.join(known)}" if known else f"known kinds are {_format_known_kinds()}"
+            f"it is accepted in {' and '.join(known)}"
+            if known
+            else f"known kinds are {_format_known_kinds()}"
         )
         raise BadRequest(f'no matches for kind "{name}" in version "{api_version}" ({takes})')
     return kind

@@ -16,7 +16,7 @@ _EVIDENCE: Final[dict[Evidence, str]] = {
     "notRecorded": "the log names no version",
     "none": "the version is not known",
     "server": "the API server is 1.{}",
-    "apiVersions": "the groups are of 1.{}",
+    "apiVersions": "the groups use the API of 1.{}",
     "kubelets": "the newest kubelet is 1.{}",
 }
 
@@ -80,5 +80,7 @@ class ClusterVersion(NamedTuple):
 
     @property
     def description(self) -> str:
-        """A text such as `rules of Kubernetes 1.36 (the API server is 1.36)`."""
-        return f"rules of Kubernetes 1.{self.minor_of_applied_rules} ({self.evidence_clause})"
+        """A sentence on the version whose rules ganger uses, and why."""
+        applied = self.minor_of_applied_rules
+        closest = ", the closest version it supports" if self.minor not in (0, applied) else ""
+        return f"Because {self.evidence_clause}, ganger uses the rules of Kubernetes 1.{applied}{closest}"

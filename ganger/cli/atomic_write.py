@@ -81,7 +81,7 @@ def protect_inputs_and_stores(file: Path, inputs: Iterable[Path] = (), *, conten
         if _is_file_of_database(written):
             raise CannotDo(f"{written} is a database: give another file name")
         if any(_is_read_from(source, written) for source in sources):
-            raise CannotDo(f"{written} is the file that is read: write the {content} to another file")
+            raise CannotDo(f"{written} is also the input: write the {content} to another file")
 
 
 def keep_old_file(file: Path) -> Path:

@@ -56,8 +56,8 @@ def protect_log_of_other_history(file: Path | None, log: EventLog) -> None:
         return  # there is no hash to compare, and the file will be kept
     if hash_in_log(log, header.last_position) != header.head_hash:
         raise CannotDo(
-            f"{file} is the log of another history, and would be overwritten. To redact it, run `ganger log"
-            f" export --redact -f {shlex.quote(str(file))} NEW_FILE`. To replace it, delete it first"
+            f"{file} contains a different log, and would be overwritten. To redact it, run `ganger log "
+            f"export --redact -f {shlex.quote(str(file))} NEW_FILE`. To replace it, delete it first"
         )
 
 
@@ -94,7 +94,7 @@ def _reason_to_keep(old: Path, new: Path, hash_at: HashLookup) -> str | None:
         )
     if own_hash is None:
         return f"ends at position {header.last_position}, which this log does not have"
-    return "has another history"
+    return "contains a different log"
 
 
 def _has_hash(file: Path, digest: str) -> bool:

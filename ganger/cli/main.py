@@ -189,8 +189,8 @@ def ganger(context: click.Context, store: str, cluster: str) -> None:
 
     Ask about a job in your own cluster: ganger why JOB --context NAME
 
-    Results go to standard output, notes and progress to standard error. Exit code 0 means yes, 1 means
-    no, 2 means wrong use or a failure.
+    Results go to standard output, notes and progress to standard error. Exit code 0 means yes, 1 means no,
+    and 2 means a usage error or a failure.
     """
     from ganger.cli.console import StderrDisplay  # `--help` and `--version` do not need these
     from ganger.questions.notes import set_display
@@ -244,8 +244,8 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
             raise
         kind = type(error).__name__
         return _report_error_and_get_code(
-            f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)."
-            f" If `why` fails for a job, `{program} reproduce JOB --redact` prints a small file to report"
+            f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where). If `why` fails for "
+            f"a job, `{program} reproduce JOB --redact` prints a small file to attach to a bug report"
         )
 
 

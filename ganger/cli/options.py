@@ -151,7 +151,7 @@ given_namespace_option: Decorator = click.option(
     "-n",
     "--namespace",
     metavar="NAME",
-    help="Namespace for manifests that have none. A manifest with another namespace is refused.",
+    help="Namespace for manifests that have none. A manifest with a different namespace is rejected.",
 )
 followed_namespaces_option: Decorator = click.option(
     "-n",
@@ -197,7 +197,7 @@ kinds_option: Decorator = click.option(
     show_envvar=True,
     expose_value=False,
     callback=_load_job_kinds_into_settings,
-    help="Read the kinds of job that the JobKinds in this file declare. Can be repeated.",
+    help="Also recognize the kinds of job that the JobKinds in this file declare. Can be repeated.",
 )
 
 
@@ -209,8 +209,9 @@ def saved_files_option(*names: str) -> Decorator:
         type=click.Path(path_type=Path),
         metavar="FILE|-",
         multiple=True,
-        help="Ask about the cluster in a file, folder or archive: output of `kubectl get -o yaml`, a "
-        "support bundle, a recorded watch, or an audit log; can be repeated. Or one exported log or store.",
+        help="Ask about the cluster saved in a file, folder or archive: the output of `kubectl get -o "
+        "yaml`, a support bundle, a recorded watch, or an audit log. Can be repeated. Also accepts a "
+        "single exported log or store.",
     )
 
 

@@ -35,12 +35,15 @@ def read_scheduler_config(path: str) -> "SchedulerConfigured":
 def policy_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add `--policy` and `--config`. The command gets `config`, which is None without either."""
 
-    @click.option("--policy", type=click.Choice(POLICIES), help="Decide by this policy, with its defaults.")
-    @click.option("--config", metavar="FILE", help="Decide by this KubeSchedulerConfiguration.")
+    @click.option("--policy", type=click.Choice(POLICIES), help="Schedule with this policy and its defaults.")
+    @click.option("--config", metavar="FILE", help="Schedule with this KubeSchedulerConfiguration.")
     @wraps(command)
     def choose(*args: Any, policy: str | None, config: str | None, **options: Any) -> None:
         if policy is not None and config is not None:
-            rule = "give --policy or --config, not both: a file has the policy under ganger.policy"
+            rule = (
+                "give --policy or --config, not both: in a configuration file, set the policy as "
+                "ganger.policy"
+            )
             raise click.UsageError(rule, click.get_current_context())
         chosen = (
             read_scheduler_config(config) if config is not None else policy and default_policy_config(policy)

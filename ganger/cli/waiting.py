@@ -71,14 +71,16 @@ def wait_for_start(question: WhyPoller, timeout_s: float, show: Callable[[Explan
         if answered.started:
             return 0
         if answered.verdict is VerdictKind.PRESENT or answered.object.kind == "Node":
-            raise CannotDo(f"--wait: {answered.object.title} does not start: name a job, a group or a Pod")
+            raise CannotDo(
+                f"--wait: {answered.object.title} is not something that starts: name a job, a group or a Pod"
+            )
         if answered.verdict is VerdictKind.DELETED or (
             _is_waiting_useless(answered) and now - since >= MIN_STUCK_S
         ):
-            print_note("waiting will not start it")
+            print_note("stopped waiting, because waiting will not help")
             return 1
         if now >= end:
-            print_note(f"the time of --wait is over: {timeout_s:g}s")
+            print_note(f"--wait timed out after {timeout_s:g}s")
             return 1
         before, took = took, now - began  # one slow answer, such as the first, makes no long pause
         time.sleep(min(max(POLL_INTERVAL_S, _POLL_DELAY_FACTOR * min(before, took)), end - now))
@@ -113,7 +115,7 @@ def _poll_why_with_retries(
         except (GangerError, OSError) as error:
             problem = str(error) or "the cluster does not answer"
             if time.monotonic() + POLL_INTERVAL_S >= last:
-                raise CannotDo(f"cannot tell any longer whether it starts: {problem}") from error
+                raise CannotDo(f"can no longer tell whether it will start: {problem}") from error
             if not has_warned:
                 print_note(f"no answer, trying again: {problem}")
             has_warned = True

@@ -32,7 +32,7 @@ PRUNES_PER_RETENTION: Final = 30
 
 RETRY_S: Final = 300.0
 
-_CACHE_DROPPED: Final = "the prune of cluster %s goes on without the cache of reports: %s"
+_CACHE_DROPPED: Final = "the prune of cluster %s continues without the cache of reports: %s"
 
 logger = logging.getLogger("ganger.caches")
 
@@ -131,9 +131,9 @@ def _find_cut(cluster: Cluster, last: int, begins: int) -> tuple[_Cut | None, Da
 
 def _describe_moved_cut(obstacle: DamagedEvent) -> str:
     return (
-        f"the prune stops before the damaged event at position {obstacle.position}, since the state at the"
-        " wanted cut rests on it. A later cut removes it: after the next snapshot, and after the object of"
-        " the event has changed or is gone"
+        f"the prune stops before the damaged event at position {obstacle.position}, because the state at "
+        "the requested time depends on it. A later prune can remove it, once there is a newer snapshot and "
+        "the event's object has changed or been deleted"
     )
 
 

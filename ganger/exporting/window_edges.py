@@ -19,7 +19,7 @@ from ganger.worker.cluster import Cluster
 _NOUN_BY_TYPE: Final = {
     GroupAttempted.__name__: "the attempt",
     Advised.__name__: "ganger's advice",
-    VerdictObserved.__name__: "the scheduler's verdict",
+    VerdictObserved.__name__: "the scheduler's decision",
 }
 
 

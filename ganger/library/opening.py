@@ -73,7 +73,7 @@ def _settings_for_source(
     if len(places) == 1 and is_store_location(places[0]):
         return Settings(places[0], DEFAULT_CLUSTER if cluster is None else cluster)
     if cluster is not None:
-        raise CannotDo(f"cluster={cluster!r} names a cluster in a store, and the source is no store")
+        raise CannotDo(f"cluster={cluster!r} names a cluster in a store, and the source is not a store")
     observed = ObservedCluster(
         tuple(map(Path, places)), context, None if kubeconfig is None else Path(kubeconfig)
     )

@@ -79,7 +79,7 @@ class JobObjects:
             _validate_scheduling(document)
         if self._runtimes:
             kinds = format_kind_counts(Counter(each["kind"] for each in self._runtimes))
-            print_note(f"not stored, only used for the jobs in these files: {kinds}")
+            print_note(f"used for the jobs in these files, but not stored: {kinds}")
         documents: list[Document] = []
         applied: list[ExpandedJob] = []
         has_left_job = False
@@ -129,7 +129,7 @@ class JobObjects:
         with _naming_location(document):
             job = expand_job(document.value, lambda: self._workloads_in(namespace), self._runtimes)
         if not job.pods:
-            print_note(f"{document.location}: this {document.value['kind']} is suspended or wants no Pods")
+            print_note(f"{document.location}: this {document.value['kind']} is suspended or requests no Pods")
         for pod in self._stored_pods_of(job):
             owner = controller_reference(pod["metadata"]) or job.owner
             if qualified_kind(owner) != qualified_kind(job.owner):

@@ -114,7 +114,7 @@ class LocalQuestions:
             bar = opened.enter_context(progress_bar("reducing"))
 
             def show_progress(trials: int, objects: int) -> None:
-                bar(trials, title=f"reducing: {objects} objects left; trials")
+                bar(trials, title=f"reducing: {objects} objects left; simulations")
 
             found = reproduce(
                 cluster, state, now, job, culprits=culprits, deadline=deadline, on_progress=show_progress

@@ -118,14 +118,14 @@ def read_manifests(
         documents = [each for index, each in enumerate(documents) if index not in implied]
     skipped = Counter(each["kind"] for each in left_out)
     if CONFIGURATION.name in skipped:
-        warn(f"-f skips a {CONFIGURATION.name}; to try it, use `ganger whatif --config FILE`")
+        warn(f"-f skips a {CONFIGURATION.name}; to test it, use `ganger whatif --config FILE`")
     if not documents:
         others = f" that matter for scheduling (skipped: {format_kind_counts(skipped)})" if skipped else ""
         raise CannotDo(f"no objects found in {', '.join(map(str, paths))}{others}")
     if skipped:
         print_note(f"skipped: {format_kind_counts(skipped)}")
     for kind in sorted(POD_CHANGING_KINDS & skipped.keys()):
-        warn(f"a {kind} can change or refuse Pods, which ganger does not take into account")
+        warn(f"a {kind} can change or reject Pods, which ganger does not take into account")
     return Manifests(documents, left_out)
 
 

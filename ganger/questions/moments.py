@@ -70,7 +70,7 @@ def parse_moment_option(
     except Expired as error:
         if not isinstance(cluster, ListedCluster):
             raise
-        way = "for other times, run `ganger` without -f or --context on the store of `ganger record`"
+        way = "to ask about other times, run `ganger record`, and ask without -f or --context"
         raise Expired(f"{error}; a running or saved cluster shows one point in time: {way}") from None
 
 

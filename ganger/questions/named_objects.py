@@ -295,7 +295,7 @@ class NameResolver:
 
     def _first_match(self, name: str, matches: "Sequence[FoundObject]") -> ResolvedName:
         first = matches[0]
-        subject_and_verb = f"{first.asked} has made" if first.asked else f"{name} is"
+        subject_and_verb = (f"{first.asked} created") if first.asked else f"{name} is"
         notes = [f"{subject_and_verb} {first.kind.singular}/{first.key}{_and_others(matches, 'object')}"]
         is_pod_of_job = first.kind is POD and not first.key.endswith(f"/{name}")
         if is_pod_of_job and (eviction := self._describe_last_eviction(name, first.key)):

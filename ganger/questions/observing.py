@@ -50,7 +50,9 @@ def open_saved_or_running_cluster(
         paths = _rereadable_paths(observed, opened)
         exported = next((file for file, path in paths if is_exported_log(path)), None)
         if exported is not None and len(paths) > 1:
-            raise CannotDo(f"{display_name_of(exported)} is an exported log: give it alone")
+            raise CannotDo(
+                f"{display_name_of(exported)} is an exported log, which cannot be combined with other files"
+            )
         yield (
             _cluster_from_sources(observed, paths, declarations or (), opened)
             if exported is None
@@ -184,7 +186,9 @@ def _open_snapshot_sources(
         if not has_source_with_history(sources):
             return sources
     name = display_name_of(observed.files[0])
-    raise CannotDo(f"{name} is a log: give it with -f, and two of its moments with --since and --until")
+    raise CannotDo(
+        f"{name} is a log: give it with -f, and choose two points in time with --since and --until"
+    )
 
 
 def open_sources(
@@ -227,17 +231,17 @@ def print_read_summary(
 
     With `log`, the input has a history, so `now` is printed as the time at which it ends.
     """
-    skipped = f"; skipped: {format_kind_counts(tally.skipped)}" if tally.skipped else ""
-    moment = "the log ends at" if log else "the cluster as of"
-    rules = "" if of is None else f"; {of.version.description}"
-    when = f"{moment} {rfc3339(now)}" if now else "the objects have no times"
-    print_note(f"read {format_kind_counts(tally.read)}{skipped}; {when}{rules}")
+    skipped = f" (skipped: {format_kind_counts(tally.skipped)})" if tally.skipped else ""
+    moment = "The log ends at" if log else "This is the cluster as of"
+    when = f"{moment} {rfc3339(now)}" if now else "The objects have no timestamps"
+    rules = "" if of is None else f" {of.version.description}."
+    print_note(f"read {format_kind_counts(tally.read)}{skipped}. {when}.{rules}")
     for sentence in (*tally.notes, *missing):
         print_note(sentence)
     for each in unread[:_MAX_UNREAD_NOTES]:
-        print_note(f"not understood: {each.kind} {each.key}: {each.error}")
+        print_note(f"could not read {each.kind} {each.key}: {each.error}")
     if len(unread) > _MAX_UNREAD_NOTES:
-        print_note(f"not understood: {len(unread) - _MAX_UNREAD_NOTES} more objects")
+        print_note(f"could not read {len(unread) - _MAX_UNREAD_NOTES} more objects")
 
 
 def missing_data_notes(cluster: Cluster) -> list[str]:

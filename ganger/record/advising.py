@@ -87,7 +87,11 @@ class RecorderAdvice:
             with skipping_damage():
                 return self._adviser.compute_new_advice()
         except Exception as error:  # noqa: BLE001 — what is not recorded is lost for ever
-            log.warning("advice has failed and pauses for a minute; recording goes on: %r", error)
+            log.warning(
+                "ganger could not compute its own decisions, and tries again in a minute. Recording "
+                "continues: %r",
+                error,
+            )
             self._paused_until = now + PAUSE_AFTER_ERROR_US
             return []
 

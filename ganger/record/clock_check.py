@@ -70,7 +70,7 @@ class ClockCheck:
     def warn_when_wrong_or_fixed(self) -> None:
         problem = self.describe_problem()
         if problem and not self._has_warned:
-            log.warning("%s; no event is dated by this clock", problem)
+            log.warning("%s; this clock is not used for the times of events", problem)
         elif self._has_warned and not problem:
             log.warning("this machine's clock is right again")
         self._has_warned = bool(problem)

@@ -72,7 +72,9 @@ def require_no_scheduler(cluster: Cluster) -> None:
     if first is None or first.holder is None:
         return
     if not peers.has_process_ended(first.holder, first.beat):
-        log.warning("waiting up to %.0fs to see whether the scheduler of this record still runs", TTL_S)
+        log.warning(
+            "waiting up to %.0fs to see whether the scheduler that writes this log is still running", TTL_S
+        )
     while not peers.has_process_ended(first.holder, first.beat):
         time.sleep(LEASE_POLL_S)
         lease = read_lease_status(store, stream)

@@ -24,7 +24,7 @@ class Obstacle(NamedTuple):
 
 
 STARTING = Obstacle("starting", "the replica has not read its log and the cluster yet", is_usual=True)
-CATCHING_UP = Obstacle("starting", "the replica catches up with the cluster after a pause", is_usual=True)
+CATCHING_UP = Obstacle("starting", "the replica is catching up with the cluster after a pause", is_usual=True)
 
 
 def obstacle_from_error(error: StoreError) -> Obstacle:

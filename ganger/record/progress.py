@@ -115,7 +115,7 @@ class RecorderStats:
         if broken := sorted(name for name, kind in kinds.items() if not kind.watched and not kind.listing):
             parts.append(f"not watched: {'all' if len(broken) == len(kinds) else ', '.join(broken)}")
         if self.not_understood:
-            parts.append(f"not understood: {self.not_understood}")
+            parts.append(f"unreadable objects: {self.not_understood}")
         return "; ".join(parts)
 
 

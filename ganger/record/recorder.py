@@ -416,7 +416,7 @@ class Recorder:
             events = write()
         except self._retryable_errors as error:
             self.progress.obstacle = obstacle_from_error(error)
-            log.warning("%s; the recorder waits for the store", error)
+            log.warning("%s; the recorder is waiting for the store", error)
             events = self._retry_during_outage(lambda: self._events_committed_after(position) or write())
             log.warning("the store can be written again")
             self._record_gap_if_loop_stalled("store", MIN_GAP_US)
@@ -503,7 +503,8 @@ def _require_same_namespaces(recorded: Sequence[str | None], wanted: Sequence[st
     if any(name not in wanted if wanted else name is not None for name in recorded):
         before = " ".join(f"-n {name}" for name in sorted(filter(None, recorded))) or "all namespaces"
         raise OtherNamespaces(
-            f"this cluster was recorded with {before}: keep that, or begin a new record with `--cluster NAME`"
+            f"this cluster was recorded with {before}: use the same namespaces, or begin a new record with "
+            "`--cluster NAME`"
         )
 
 
@@ -538,8 +539,8 @@ class NeverListedScopes:
             return set()
         problems = {each.problem for each in broken if each.problem and each.cause != "forbidden"}
         if forbidden := sorted({each.scope.resource for each in broken if each.cause == "forbidden"}):
-            rule = f"missing in the role: `list` and `watch` on {', '.join(forbidden)}"
-            problems.add(f"some causes cannot be found, {rule}")
+            rule = f"the role does not allow `list` and `watch` on {', '.join(forbidden)}"
+            problems.add(f"some causes cannot be found, because {rule}")
         return problems
 
 

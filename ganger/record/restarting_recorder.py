@@ -90,7 +90,7 @@ class RestartingRecorder:
                 break
             except (*OUTAGES, StoreWentBack) as error:
                 if not has_warned:
-                    log.warning("%s; the recorder waits for the store", error)
+                    log.warning("%s; the recorder is waiting for the store", error)
                 has_warned = True
                 self._stopped.wait(RETRY_S)
         return not self._stopped.is_set()

@@ -251,7 +251,7 @@ def check_log_matches_recorder(cluster: Cluster, identity: str, keep: Keep) -> N
     """Raise Forbidden unless the log was recorded from the cluster `identity` with the same `--keep`."""
     observed = cluster.state.observed
     if observed is None:
-        problem = "is a simulated one"
+        problem = "is a simulated cluster"
     elif observed.cluster != identity:
         there, here = observed.cluster or "unknown", identity or "unknown"
         problem = f"is a record of another cluster (the uid of kube-system is {there} there, {here} here)"

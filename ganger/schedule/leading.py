@@ -134,7 +134,7 @@ class LeaderCandidate:
             lease = acquire(self._store, self._stream, self._name, abandoned=epoch)
         except LeaseHeld as held:
             if held.holder != self._waits_for:
-                log.warning("%s; this replica waits", held)
+                log.warning("%s; this replica is waiting", held)
             self._waits_for = held.holder
             if began >= self._checked_until_s:
                 with self._store.write_transaction() as connection:

@@ -160,15 +160,16 @@ class NameLease:
             self._other, self._is_unknown = (holder, lease.resource_version), False
             self._failure = Obstacle(
                 "name",
-                f"{holder} holds the Lease kube-system/{self._name}: "
-                f"waiting up to {lasts_s:.0f}s to see whether it still runs",
+                f"{holder} holds the Lease kube-system/{self._name}: waiting up to {lasts_s:.0f}s to see "
+                "whether it is still running",
             )
         else:
             self._lead.renew()  # it may be the replica that has replaced this one
             self._lead.raise_if_lost()
             raise NameTaken(
-                f"a scheduler named {self._name!r} runs already with another store ({holder} holds the Lease "
-                f"kube-system/{self._name}): use its --store and --cluster, or choose another --name"
+                f"a scheduler named {self._name!r} is already running with another store ({holder} holds "
+                f"the Lease kube-system/{self._name}): use its --store and --cluster, or choose another "
+                "--name"
             )
 
     def _build_set_holder_request(

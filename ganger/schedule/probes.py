@@ -65,7 +65,7 @@ def check_rbac_permissions(client: ApiClient) -> None:
     try:
         missing = [right for right in (*_WRITE_RIGHTS, *reads) if not _has_rbac_permission(client, right)]
     except RequestRefused as error:
-        log.warning("cannot tell whether a right is missing: %s", error)
+        log.warning("cannot tell whether a permission is missing: %s", error)
         return
     if missing:
         raise RequestRefused(

@@ -81,8 +81,8 @@ class ConfigApplier:
             self._wanted = None
         elif self._has_changed or logged != self._at_start:  # pruning can hide a change's event
             log.warning(
-                "the configuration has changed since this replica started, so it keeps that of the log, "
-                "with the policy %s; restart it to apply its own",
+                "the configuration has changed since this replica started, so the replica uses the "
+                "configuration in the log, with the policy %s. Restart it to apply its own",
                 logged.policy,
             )
             self._wanted = None

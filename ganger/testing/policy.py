@@ -141,14 +141,19 @@ def _check_reservation_is_useful(state: State, reservation: Reservation, now: in
         count = sum(not (pod.deletion or pod.terminal) for pod in bound)
         if count >= (wanted := wanted_pod_count(state.read_objects, reservation.entity) or 0):
             raise BrokenRule(
-                f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}"
+                f"capacity is reserved for {key}, which is not missing any Pod",
+                "its Pods",
+                count,
+                f"under {wanted}",
             )
         return
     if reservation.purpose is not ReservationPurpose.LONG_WAIT:
         lost = state.gpu.vacancies.get(reservation.entity, Vacancies()).expected
         goes_on = any(will_replace_lost_pod(state.read_objects, each) for each in lost)
         if not (goes_on or any(pod.deletion is None for pod in state.bound_pods_below(kind, key))):
-            raise BrokenRule(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
+            raise BrokenRule(
+                f"capacity is reserved for {key}, which is not running", "its bound Pods", 0, "at least 1"
+            )
         return
     pods = pods_to_try(state, state.queue.entities[reservation.entity])
     if state.has_claims(pods):
@@ -179,5 +184,5 @@ def _check_reservation_is_useful(state: State, reservation: Reservation, now: in
         or decision.victims
         or preemption_pause(state, state.queue.entities[reservation.entity])
     ):
-        what = f"{key} holds {reservation.nodes}, but would not start if the others ended"
+        what = f"{key} has reserved {reservation.nodes}, but would not start if the other jobs finished"
         raise BrokenRule(what, "the outcome then", decision.attempt.outcome, "scheduled")

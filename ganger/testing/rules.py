@@ -137,9 +137,9 @@ def _check_queue_order(objects: LoggedObjects, attempt: ev.GroupAttempted) -> No
 def _check_unscheduled_does_not_fit(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
     name, outcome = attempt.entity, attempt.outcome
     if outcome != "scheduled" and objects.certainly_fits(name):
-        raise BrokenRule(f"{name} is refused, although it fits", "outcome", outcome, "scheduled")
+        raise BrokenRule(f"{name} is rejected, although it fits", "outcome", outcome, "scheduled")
     if outcome == "unschedulable" and objects.certainly_fits(name, by_preemption=True):
-        what = f"{name} is refused, although it fits if it preempts"
+        what = f"{name} is rejected, although it fits if it preempts"
         raise BrokenRule(what, "outcome", outcome, "waitingOnPreemption")
 
 

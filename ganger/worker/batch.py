@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 Result = TypeVar("Result")
 
-_STANDS_FOR_LABELS = f"it stands for the labels {GANG_NAME} and {GANG_MINIMUM} of its Pods"
+_STANDS_FOR_LABELS = f"it is derived from the labels {GANG_NAME} and {GANG_MINIMUM} of its Pods"
 
 
 class RequestOutcome(msgspec.Struct, frozen=True):
@@ -382,7 +382,7 @@ class Batch:
             members = [self.get(POD.name, pod.key) for pod in self._state.pods.values() if pod.group == key]
             if all(each is None or "deletionTimestamp" in each["metadata"] for each in members):
                 return RequestOutcome(POD_GROUP, key, "terminating", dict(group))
-            warning = f"PodGroup {key} is not deleted: {_STANDS_FOR_LABELS}, and goes with the last Pod"
+            warning = f"PodGroup {key} is not deleted: {_STANDS_FOR_LABELS}, and is removed with the last Pod"
             return RequestOutcome(POD_GROUP, key, "unchanged", dict(group), (warning,))
         before = self._state.groups.get(key)
         if group is None and before is not None and is_derived_from_labels(self._manifest_of(before)):

@@ -165,7 +165,8 @@ class Cluster(CommittingLog, ObjectViews):
     ) -> list[Result | Exception]:
         if self.is_observed:
             raise Forbidden(
-                f"{self.describe_observed_cluster()}, and takes no changes: try them with `ganger whatif`"
+                f"{self.describe_observed_cluster()}, so it cannot be changed here: test a change with "
+                "`ganger whatif`"
             )
         results, admitted = self._admit_all(requests, actor, unfoldable)
         if not admitted:

@@ -32,7 +32,7 @@ def folding_simulated_events() -> Iterator[None]:
     try:
         yield
     except CorruptLog as error:
-        raise SimulationError(f"on a copy of the cluster, {error.fault}") from error
+        raise SimulationError(f"in a simulation, {error.fault}") from error
 
 
 class SubjectIndex:

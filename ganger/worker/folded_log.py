@@ -128,7 +128,7 @@ class FoldedLog:
     def describe_observed_cluster(self) -> str:
         """Return the start of an error message, which says that the cluster is only a recording."""
         by = "`ganger schedule`" if self.state.schedules else "another scheduler"
-        return f"cluster {self.log.stream!r} is a record of a cluster that {by} runs"
+        return f"cluster {self.log.stream!r} is a record of a cluster that {by} schedules"
 
     @property
     def position(self) -> int:

@@ -42,7 +42,7 @@ def _instantiate_plugin(plugin: Any, name: str) -> "Plugin":
         raise TypeError("it must be a subclass of NodeFilter or NodeScore")
     for field in ("name", "reason") if issubclass(plugin, NodeFilter) else ("name",):
         if not isinstance(getattr(plugin, field, None), str):
-            raise TypeError(f"its {field} must be a text")
+            raise TypeError(f"its {field} must be a string")
     if plugin.name != name:
         raise TypeError(f"its name is {plugin.name}, and must be that of the entry point")
     return plugin()

@@ -189,7 +189,7 @@ class Pool:
                 self.write_heartbeat()
             except Exception as error:  # noqa: BLE001 — the next heartbeat may succeed
                 if not missed:
-                    log.warning("heartbeats fail, so another process may take over: %s", error)
+                    log.warning("heartbeats are failing, so another process may take over: %s", error)
                 missed = True
             else:
                 missed = False

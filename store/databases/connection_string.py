@@ -42,7 +42,8 @@ def parse_postgres_location(location: str) -> URL:
         else "write KEY=VALUE with spaces between them, and a value with spaces in single quotes"
     )
     raise StoreError(
-        f"{mask_secrets(location)!r} is not a location of PostgreSQL: {rule}; a KEY is a parameter of libpq"
+        f"{mask_secrets(location)!r} is not a valid PostgreSQL connection string: {rule}; a KEY is a "
+        "parameter of libpq"
     )
 
 

@@ -62,14 +62,14 @@ def run_when_unlocked(
         except LockTimeout:
             names = " and ".join(blockers.names()) or "another process"
         if names != announced and time.monotonic() < deadline:
-            log.warning("the upgrade waits for a lock of %s", names)
+            log.warning("the upgrade is waiting for a lock held by %s", names)
             announced = names
         with translated_errors:
             is_free = _wait_until(blockers.may_have_ended, deadline)
         if not is_free:
             raise StoreLocked(
-                f"the store was not upgraded, since it is locked by {names}:"
-                " try again when that has ended, or wait longer with `ganger db upgrade --timeout 1h`"
+                f"the store was not upgraded, because it is locked by {names}: try again when the lock is "
+                "released, or wait longer with `ganger db upgrade --timeout 1h`"
             )
 
 

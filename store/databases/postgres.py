@@ -114,7 +114,7 @@ _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
     "55P03": (errors.LockTimeout, "is locked by another process: try again"),
     "57014": (errors.StoreLocked, "took longer than its statement timeout allows: try again"),
     "40P01": (errors.LockTimeout, "was in a deadlock with another process: try again"),
-    "42P01": (errors.SchemaOutdated, "lacks tables of ganger: run `ganger db upgrade`"),
+    "42P01": (errors.SchemaOutdated, "is missing some of ganger's tables: run `ganger db upgrade`"),
     "XX001": (errors.StoreDamaged, "is damaged: restore it from a backup or an exported log"),
     "XX002": (errors.StoreDamaged, "is damaged: restore it from a backup or an exported log"),
 }

@@ -160,7 +160,7 @@ class _ChecksumLine(msgspec.Struct, frozen=True, kw_only=True):
     sha256: str
 
 
-_NO_BACKUP: Final = "this is not a backup of ganger, or its beginning is missing"
+_NO_BACKUP: Final = "this is not a ganger backup, or its beginning is missing"
 _ClusterHandler = Callable[
     [_ClusterHeader, Archive, Iterator[_IdempotencyKeyLine], PositionCallback | None], None
 ]

@@ -61,19 +61,24 @@ _BYTES_PER_KB: Final = 900
 _ITEMS_PER_KB: Final = 5
 """More would hardly fit, so they are not made."""
 
-_ONE_MOMENT: Final = "The source is a list, so all steps have its time. Only a record has the past."
+_ONE_MOMENT: Final = (
+    "The source shows one moment, so all steps have the same time. Only a recorded cluster has a past."
+)
 _NAME: Final = "KIND/NAME, such as job/train, pytorchjob/llama or pod/x. A name or a part of one will do."
 _LABEL: Final = r"^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$"
 
 Word = Annotated[str, Field(min_length=1, max_length=600)]
 Name = Annotated[Word, Field(description=_NAME)]
-Home = Annotated[str | None, Field(pattern=_LABEL, description="Default: any in which the name is unique.")]
+Home = Annotated[
+    str | None, Field(pattern=_LABEL, description="Default: any namespace, if the name is unique.")
+]
 Within = Annotated[str | None, Field(pattern=_LABEL, description="Default: all namespaces.")]
 At = Annotated[
     str | None,
     Field(
         max_length=64,
-        description="A past time of a record: 2h (ago), 10:15, a date, RFC 3339, or a log position.",
+        description="A past time of a recorded cluster: 2h (ago), 10:15, a date, RFC 3339, or a log "
+        "position.",
     ),
 ]
 Offset = Annotated[int, Field(ge=0, description="How many items to skip.")]
@@ -173,7 +178,7 @@ class Tools:
     def why(
         self, name: Name, namespace: Home = None, at: At = None, max_kb: MaxKb = DEFAULT_MAX_KB
     ) -> Annotated[CallToolResult, results.WhyAnswer]:
-        """Why a job, a gang or a Pod has not started, and which changes would start it.
+        """Why a job, a gang or a Pod has not started, and which remedies would start it.
 
         It checks all stages: controller, queue, creation of Pods, scheduling, binding and startup.
         """
@@ -228,7 +233,7 @@ class Tools:
         until: At = None,
         max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.HistoryAnswer]:
-        """What happened to a job or an object, also a deleted one, with the cause of each rejection."""
+        """What happened to a job or an object, even a deleted one, with the cause of each rejection."""
         target = self._build_name_query(name, namespace)
         with (
             self._source.open_for_tool_call() as call,
@@ -252,18 +257,20 @@ class Tools:
 
     def changes(
         self,
-        name: Annotated[str | None, Field(description="Only victims with this in their KIND/NAME.")] = None,
+        name: Annotated[
+            str | None, Field(description="Only affected jobs with this in their KIND/NAME.")
+        ] = None,
         namespace: Within = None,
         since: At = None,
         until: At = None,
         position: Annotated[
-            int | None, Field(ge=1, description="One item, with causes and remedies.")
+            int | None, Field(ge=1, description="Only this change, with its causes and remedies.")
         ] = None,
-        all: Annotated[bool, Field(description="Also changes without a victim.")] = False,  # noqa: A002
+        all: Annotated[bool, Field(description="Also list changes that affected no job.")] = False,  # noqa: A002
         offset: Offset = 0,
         max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.ChangesAnswer]:
-        """Which changes of a recorded cluster hurt which jobs, and whose next run cannot start.
+        """Which changes to a recorded cluster affected which jobs, and which next runs cannot start.
 
         Default: the last 24 hours.
         """
@@ -282,15 +289,17 @@ class Tools:
 
     def quota(
         self,
-        name: Annotated[str | None, Field(description="A queue or cohort, with those around it.")] = None,
-        namespace: Annotated[Within, Field(description="Only the queues that it uses.")] = None,
+        name: Annotated[
+            str | None, Field(description="A queue or cohort, with those above and below it.")
+        ] = None,
+        namespace: Annotated[Within, Field(description="Only the queues of this namespace.")] = None,
         at: At = None,
         offset: Offset = 0,
         max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.QuotaAnswer]:
         """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that use it or wait.
 
-        A ResourceQuota is no queue. `why` tells if a ResourceQuota blocks a job.
+        ResourceQuotas are not listed. `why` says if one keeps a job from starting.
         """
         with self._source.open_for_tool_call() as call:
             listing = call.questions.quota(at=at, queue=None)
@@ -307,7 +316,9 @@ class Tools:
     def whatif(
         self,
         name: Annotated[str | None, Field(description=f"The job of interest, if any. {_NAME}")] = None,
-        namespace: Annotated[Home, Field(description="That of `name`, `manifests` and `delete`.")] = None,
+        namespace: Annotated[
+            Home, Field(description="The namespace of `name`, `manifests` and `delete`.")
+        ] = None,
         manifests: Annotated[
             str,
             Field(description="YAML or JSON text of whole objects to apply: jobs, quotas, queues, Nodes."),
@@ -320,7 +331,7 @@ class Tools:
         at: At = None,
         max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.WhatIfAnswer]:
-        """Which jobs a change would start, stop or move. It is simulated on a copy, and changes nothing."""
+        """Which jobs a change would start, stop or move. This is a simulation, and changes nothing."""
         if not (manifests or delete or cordon or drain or add_nodes is not None or like):
             raise CannotDo("give a change: manifests, delete, cordon, drain, or add_nodes with like")
         if (add_nodes is None) != (like is None):
@@ -358,9 +369,9 @@ class Tools:
         offset: Offset = 0,
         max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.ReportAnswer]:
-        """Who had the GPUs in a window of time, how long jobs waited, and how many GPUs were idle meanwhile.
+        """Who used the GPUs in a period, how long jobs waited, and how many GPUs were idle meanwhile.
 
-        A wait is from the creation of a job to its first start. Default: all the time of the source.
+        A wait lasts from the creation of a job to its first start. Default: all recorded time.
         """
         with self._source.open_for_tool_call() as call:
             ask = partial(call.questions.report, PeriodQuery(since, until))

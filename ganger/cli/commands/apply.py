@@ -33,10 +33,10 @@ def command(
 ) -> None:
     """Create or update objects of a simulated cluster from manifests.
 
-    Manifests are YAML or JSON. A file may contain several documents, and lists of objects. Kinds that do
-    not matter for scheduling are skipped. A job, such as a Job or a JobSet, stands for the Pods and
-    PodGroups that it would make. Either all manifests are applied or none. With --server they are applied one
-    by one.
+    Manifests are YAML or JSON. A file may contain several documents, and lists of objects. Kinds that do not
+    matter for scheduling are skipped. For a job, such as a Job or a JobSet, ganger applies the Pods and
+    PodGroups that its controller would create. Either all manifests are applied or none. With --server they
+    are applied one by one.
     """
     if not files:
         raise click.UsageError("no manifests given: use -f PATH, or -f - for standard input")

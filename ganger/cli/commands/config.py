@@ -62,10 +62,10 @@ def show(settings: Settings, output: str | None, at: str | None, server: str | N
 @options.server_option
 @pass_settings
 def set_(settings: Settings, file: str, dry_run: bool, server: str | None) -> None:
-    """Replace the whole configuration by a kube-scheduler configuration file.
+    """Replace the whole configuration with a kube-scheduler configuration file.
 
     Fields that the file does not set get their defaults. If the file uses settings that ganger does not
-    support, it names all of them and changes nothing.
+    support, ganger names all of them and changes nothing.
     """
     documents = read_configuration(file)
     if server is None:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ganger.store.schema_revision import StoreVersion
 
 FILE = click.Path(path_type=Path)
-_NEWER_BUT_USABLE = "newer than this ganger, which may still use it"
+_NEWER_BUT_USABLE = "newer than this ganger, but compatible with it"
 
 
 @click.group()
@@ -35,7 +35,7 @@ def command() -> None:
 def backup(settings: Settings, file: Path, salvage: bool) -> None:
     """Write all clusters of the store to FILE, or to standard output for -.
 
-    Servers may keep writing: the backup has the store as it was when the command began. An existing FILE
+    Servers may keep writing: the backup contains the store as it was when the command began. An existing FILE
     is replaced only when the backup is complete. Only you can read FILE.
     """
     from ganger.questions.errors import CannotDo
@@ -131,8 +131,8 @@ def current(settings: Settings, releases: bool) -> int:
 def prepare(settings: Settings) -> None:
     """Build the snapshots of this version before an upgrade, while the old version still runs.
 
-    The schema stays, and the old version does not see these snapshots. `db upgrade` puts them to use, also
-    with --schema-only. A second run reads only the new events.
+    The schema does not change, and the old version does not see these snapshots. `db upgrade` activates them,
+    even with --schema-only. A second run reads only the new events.
     """
     from ganger.questions.open_cluster import open_configured_store
     from ganger.store.catalog import stream_names
@@ -153,13 +153,14 @@ def prepare(settings: Settings) -> None:
     type=DurationParam(),
     default="1m",
     show_default=True,
-    help="How long to wait for a lock, as behind pg_dump.",
+    help="How long to wait for a lock, such as one that pg_dump holds.",
 )
 @pass_settings
 def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
-    """Upgrade the schema of the store, or create it. Then build what its caches lack.
+    """Upgrade the schema of the store, or create it. Then bring its caches up to date.
 
-    Exit code 1: a cluster refuses writes, since its log is damaged. --schema-only does not check that.
+    The exit code is 1 if a cluster rejects writes because its log is damaged. --schema-only does not check
+    that.
     """
     from ganger.questions.open_cluster import build_caches_or_warn
     from ganger.store.catalog import stream_names
@@ -197,7 +198,7 @@ def _print_requirements(version: "StoreVersion") -> None:
     from ganger.cli.text.tables import print_table
 
     if not version.requirements:
-        print("This store does not name its oldest release yet.")
+        print("This store does not yet record the oldest release that may use it.")
         return
     print(f"The oldest release that may use this store is {max(version.requirements).release}.")
     rows = [[str(release), feature] for release, feature in sorted(version.requirements, reverse=True)]
@@ -214,17 +215,20 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
     if part.start is not None:
         cut = part.start.head
         loss = (
-            f"has its present state, but lacks its history up to position {cut.position} ({rfc3339(cut.at)})"
+            f"contains its current state, but not its history up to position {cut.position} "
+            f"({rfc3339(cut.at)})"
         )
         if part.is_start_unchecked:
             loss += (
-                ". That state is from a snapshot of an earlier release, which may have taken in the damage"
+                ". That state is from a snapshot of an earlier release, which may already include the damage"
             )
     elif part.until:
-        loss = f"lacks its present state: it ends at position {part.until} of {log.head().position}"
+        loss = (
+            f"does not contain its current state: it ends at position {part.until} of {log.head().position}"
+        )
     else:
-        loss = "lacks the whole cluster"
-    loss += ". The damaged store keeps what the backup lacks, so do not delete it"
+        loss = "contains nothing of this cluster"
+    loss += ". The rest is only in the damaged store, so do not delete it"
     if part.start is None and log.last_recorder_commit_time() is not None:
         loss += ". Start the recorder or scheduler on an empty store: it lists the cluster again"
     print_note(f"cluster {log.stream!r} is damaged at position {part.damage[0].first}. The backup {loss}")

@@ -19,7 +19,7 @@ from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, parse_targets
 
 REMOVAL_CONDITIONS = {
-    "PodGroup": "its Pods have ended",
+    "PodGroup": "its Pods have finished",
     "CompositePodGroup": "no group names it as its parent",
 }
 """The condition on which a terminating group is removed, by its kind."""
@@ -34,7 +34,7 @@ REMOVAL_CONDITIONS = {
     "--grace-period",
     type=options.WholeNumber(0),
     metavar="SECONDS",
-    help="Time that Pods get to end; default: their own grace period.",
+    help="Time that Pods get to terminate. Default: their own grace period.",
 )
 @click.option("--ignore-not-found", is_flag=True, help="Treat an object that does not exist as deleted.")
 @options.dry_run_option
@@ -53,9 +53,9 @@ def command(
 ) -> None:
     """Delete objects of a simulated cluster, by name or by manifests.
 
-    Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. The manifest of a job stands
-    for its Pods and PodGroups. If one object does not exist, none is deleted. With --server they are deleted
-    one by one.
+    Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. For the manifest of a job, ganger
+    deletes its Pods and PodGroups. If any of the objects does not exist, nothing is deleted. With --server
+    they are deleted one by one.
     """
     targets_in = _read_targets(words, files, namespace, recursive=recursive)
     if server is not None:

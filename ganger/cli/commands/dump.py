@@ -19,7 +19,7 @@ from ganger.questions.settings import STDIO_PATH, Settings
     "--output",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Write this file; the ending .zst compresses it. Default: standard output.",
+    help="Write to this file, compressed if its name ends in .zst. Default: standard output.",
 )
 @click.option(
     "-n",
@@ -31,7 +31,7 @@ from ganger.questions.settings import STDIO_PATH, Settings
     "--also",
     multiple=True,
     metavar="KIND",
-    help="Save the objects of this kind, too, such as jobs that have no Pod yet. Can be repeated.",
+    help="Also save the objects of this kind, such as jobs that have no Pod yet. Can be repeated.",
 )
 @options.context_option
 @options.kubeconfig_option
@@ -47,9 +47,9 @@ def command(
 ) -> None:
     """Save a running cluster in a file, to ask about it later or elsewhere.
 
-    The file is a JSON List, which -f reads. It has only the fields that ganger reads: no Secret, `env` or
-    command line, and no ConfigMap but the status of Cluster Autoscaler. It does have names, labels, images,
-    conditions and messages, so read it before you share it.
+    The file is a JSON List, which -f reads. It contains only the fields that ganger reads: no Secret, `env`
+    or command line, and no ConfigMap except the status of Cluster Autoscaler. It does contain names, labels,
+    images, conditions and messages, so read it before you share it.
     """
     from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
     from ganger.interpreting.workloads.read_scope import summarize_missing_rights

@@ -49,6 +49,7 @@ def _kinds_to_dump(context: str | None, kubeconfig: Path | None, settings: Setti
     except (NoKubeconfig, Unreachable) as error:
         print_note(str(error))
         print_note(
-            "The command has the kinds that every cluster serves: no PodGroups, other gangs or devices."
+            "The command saves only the kinds that every cluster serves, so no PodGroups, other gangs or "
+            "devices."
         )
         return ALWAYS_SERVED_KINDS

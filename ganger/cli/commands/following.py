@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 KEEP_ALL_WARNING = (
     "--keep all: whole manifests are recorded, with the env, args and annotations of Pods. Secrets in them "
-    "stay in the log, and each reader of the store can see them"
+    "stay in the log, and everyone who can read the store can see them"
 )
 
 
@@ -36,25 +36,26 @@ _OPTIONS = (
         type=click.Choice(["scheduling", "all"]),
         default="scheduling",
         show_default=True,
-        help="Keep the fields that scheduling reads, or whole manifests, which can have secrets.",
+        help="Record only the fields that scheduling reads, or whole manifests, which can contain secrets.",
     ),
     click.option(
         "--metrics-port",
         type=options.WholeNumber(0, 65535),
         metavar="PORT",
-        help="Answer /metrics, /livez and /readyz on this port, without a token.",
+        help="Serve /metrics, /livez and /readyz on this port, without a token.",
     ),
     click.option(
         "--metrics-host",
         metavar="ADDRESS",
         default="127.0.0.1",
         show_default=True,
-        help="Address of --metrics-port.",
+        help="Address on which --metrics-port listens.",
     ),
     click.option(
         "--metrics-namespaces",
         is_flag=True,
-        help="Name the namespaces of waiting jobs on --metrics-port, to all who can reach it.",
+        help="Show the namespaces of waiting jobs on --metrics-port. Everyone who can reach the port sees "
+        "them.",
     ),
     click.option(
         "--retain",
@@ -100,7 +101,9 @@ def run_recorder_until_signal(
     if not serves:
         _reject_options_needing_serve()
     elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
-        raise click.UsageError("with --serve, put what kubectl's flags say into a context of the kubeconfig")
+        raise click.UsageError(
+            "kubectl's flags cannot be used with --serve: put these settings into a context of the kubeconfig"
+        )
     for option in ("host", "namespaces"):
         if metrics_port is None and options.is_option_given(f"metrics_{option}"):
             raise click.UsageError(f"--metrics-{option} needs --metrics-port")

@@ -54,9 +54,9 @@ def command(
 ) -> None:
     """Print objects as a table, JSON or YAML.
 
-    KIND is a kind in singular or plural, or its short name: pods, po, podgroup, pg, node, no. Several kinds
-    are joined by commas. KIND/NAME and NAMESPACE/NAME work, too. `get events` prints the Kubernetes Events of
-    the last hour; for older Events, give a name or use `describe`.
+    KIND is singular, plural or a short name: pods, po, podgroup, pg, node, no. Separate several kinds with
+    commas. KIND/NAME and NAMESPACE/NAME work, too. `get events` prints the Kubernetes Events of the last
+    hour. For older Events, give a name or use `describe`.
     """
     place = None if all_namespaces else namespace
     with open_object_backend(settings, server=server, at=at) as objects:

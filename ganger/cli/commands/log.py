@@ -68,10 +68,12 @@ def head(settings: Settings) -> None:
 @options.log_file_option("log")
 @pass_settings
 def verify(settings: Settings, output: str | None) -> int:
-    """Check the hashes and indexes of the whole log. Exit code 1: it is damaged, at the printed position.
+    """Check the hashes and indexes of the whole log.
 
-    LOG is an exported log, or - for standard input. The default is the log in the store. In a store, damage
-    is marked, a damaged index is rebuilt, and the mark of a repaired log is removed.
+    LOG is an exported log, or - for standard input. The default is the log in the store. In a store, ganger
+    also marks a damaged log, rebuilds a damaged index, and removes the mark from a repaired log.
+
+    The exit code is 1 if the log is damaged, and ganger prints the position of the damage.
     """
     from ganger.cli.verification import print_verification, verify_file, verify_store
 
@@ -106,11 +108,11 @@ def export(
     redact_key: Path | None,
     server: str | None,
 ) -> None:
-    """Write the log as lines of JSON to FILE, or to standard output.
+    """Write the log as JSON lines to FILE, or to standard output.
 
-    The ending .zst compresses FILE. A MOMENT is a position (120), a time or an age (2h). An export with
-    --since begins with the state of the cluster at that time. KEYFILE tells which pseudonym stands for which
-    name: keep it secret. With --server, you must be allowed to read all namespaces.
+    FILE is compressed if its name ends in .zst. A MOMENT is a position (120), a time or an age (2h). An
+    export with --since begins with the state of the cluster at that time. KEYFILE maps the pseudonyms to the
+    real names, so keep it secret. With --server, you must be allowed to read all namespaces.
 
     An existing FILE is kept as FILE~, unless it is an earlier export of this log.
     """
@@ -138,10 +140,10 @@ def export(
 def import_(settings: Settings, files: Sequence[Path]) -> None:
     """Read FILE, or - for standard input, into an empty cluster.
 
-    FILE is an exported log, which keeps its positions and hashes. Or the files describe one real cluster: the
-    output of `kubectl get -o yaml` or json, a recorded watch, an audit log, or a record or an export of
-    kube-scheduler-simulator. ganger explains such a cluster, but does not schedule or change it. After an
-    error, nothing is imported.
+    FILE is an exported log, which keeps its positions and hashes. You can also import files that describe one
+    real cluster: the output of `kubectl get -o yaml` or json, a recorded watch, an audit log, or a record or
+    an export of kube-scheduler-simulator. ganger explains such a cluster, but does not schedule or change it.
+    After an error, nothing is imported.
     """
     from ganger.questions.open_cluster import check_cluster_name
     from ganger.store.files.archive import may_be_archive
@@ -171,8 +173,8 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     """Remove the events before a point in time. This cannot be undone.
 
     The log then begins with the state of the cluster at that time. Objects that existed then keep their
-    manifests and last decisions. Positions and the hash of the head stay. Servers and recorders may keep
-    running.
+    manifests and last decisions. Positions and the hash of the newest event do not change. Servers and
+    recorders may keep running.
     """
     from ganger.domain.kube.times import rfc3339
     from ganger.domain.kube.wording import count_noun

@@ -52,10 +52,11 @@ def command(
     """Print the scheduling queue, in the order of the next attempts.
 
     A Pod or a group is `active` (tried next), in `backoff` (retried after a delay), `unschedulable` (retried
-    when the cluster changes), `gated` (waits for scheduling gates, more members, or admission by another
-    system), `incomplete` (its group does not exist) or `binding` (placed, and waits for volumes or devices).
+    when the cluster changes), `gated` (waiting for scheduling gates, more members, or admission by another
+    system), `incomplete` (its group does not exist) or `binding` (placed, and waiting for volumes or
+    devices).
 
-    For the first 100 entries, `-o wide` adds the jobs that occupy suitable nodes, and the younger jobs that
+    For the first 100 entries, `-o wide` adds the jobs that occupy eligible nodes, and the later jobs that
     started first without a higher priority.
     """
     only = namespace if options.is_option_given("namespace") and not all_namespaces else None
@@ -87,7 +88,7 @@ def _print_queue(listing: QueueListing, only: str | None, output: str | None) ->
         else:
             print_table(HEADERS, rows, align="<<<<<<<<~", spare=_DROPPABLE_COLUMNS[:4])
     else:
-        print_note("The queue is empty." if only is None else f"Nothing waits in namespace {only}.")
+        print_note("The queue is empty." if only is None else f"Nothing is waiting in namespace {only}.")
 
 
 def _abbreviate_name_list(names: tuple[str, ...] | UnsetType) -> str:

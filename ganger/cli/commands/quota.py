@@ -25,8 +25,8 @@ def command(
     LIMIT is the most that a queue can get by borrowing. BORROWED is its use above its quota. LENT is the part
     of its unused quota that other queues have borrowed. WAITING is what its waiting jobs request.
 
-    Each queue lists up to five jobs that use quota, and five that wait; `-o json` lists all jobs. With the
-    name of a QUEUE or a cohort, it prints only that part of the tree, with all its jobs.
+    Each queue lists up to five jobs that use quota, and five that are waiting. `-o json` lists all jobs. If
+    you name a QUEUE or a cohort, ganger prints only that part of the tree, with all its jobs.
     """
     with open_question_backend(settings, server) as questions:
         quota = questions.quota(at=at, queue=queue)

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     "gpu_resources",
     metavar="NAME",
     multiple=True,
-    help="Also count this resource or DeviceClass as a GPU, such as nvidia.com/h100. Repeatable. "
-    "Give it at each start.",
+    help="Also count this resource or DeviceClass as a GPU, such as nvidia.com/h100. Can be repeated. Give "
+    "it at every start.",
 )
 @recording_options
 @pass_settings
@@ -35,8 +35,8 @@ def command(
 ) -> None:
     """Record a running cluster, so that you can ask about its past.
 
-    The recorder only lists and watches. It runs until it is interrupted, and goes on where it stopped when
-    it is started again. Meanwhile why, history, queue and whatif answer from the store.
+    The recorder only lists and watches. It runs until it is interrupted, and resumes where it stopped when
+    you start it again. While it runs, `why`, `history`, `queue` and `whatif` answer from the store.
     """
     from ganger.interpreting.admission.configuration.policy import gpu_resource_name_faults
 

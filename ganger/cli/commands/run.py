@@ -24,7 +24,7 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
 
     The scheduler checks the hash chain of the log, then runs until it is interrupted, and prints a line for
     each attempt. It also simulates the kubelets: a Pod runs as long as its annotation
-    `ganger.dev/run-seconds` says. Only one process schedules a cluster; a second process waits.
+    `ganger.dev/run-seconds` says. Only one process at a time schedules a cluster, so a second one waits.
     """
     with Shutdown() as ending:
         _run_simulated_scheduler(settings, ending, until_settled=until_settled, virtual_time=virtual_time)

@@ -28,13 +28,12 @@ _MAX_NAME_LENGTH = 253
 @click.option(
     "--name", metavar="NAME", default="ganger", show_default=True, help="Bind Pods with this schedulerName."
 )
-@click.option(
-    "--preempt-others", is_flag=True, help="Allow Pods of other schedulers as victims of preemption."
-)
+@click.option("--preempt-others", is_flag=True, help="Allow ganger to preempt the Pods of other schedulers.")
 @click.option(
     "--single-zone-node-groups",
     is_flag=True,
-    help="The autoscaler adds a gang's nodes in one zone, so gangs that need one zone may ask for nodes.",
+    help="Assume that the autoscaler adds all of a gang's nodes in one zone, so that gangs that need one "
+    "zone may request nodes too.",
 )
 @click.option("-n", "--namespace", "namespaces", multiple=True, hidden=True, help="Refused, with the reason.")
 @policy_options
@@ -53,13 +52,16 @@ def command(
     """Schedule gangs in a real cluster: bind their Pods, and record the cluster.
 
     A gang of Pods with `schedulerName: ganger` is bound as a whole, or not at all. Each decision is written
-    to the log before it is carried out. Of several replicas with one store, one leads and the others wait.
+    to the log before it is carried out. If several replicas share a store, one is the leader and the others
+    stand by.
 
-    From --config, it uses the profile for --name, or else the first profile. Without --policy and --config,
-    it keeps the configuration in the log.
+    ganger uses the profile of --config whose schedulerName is --name, or else the first profile. Without
+    --policy and --config, it keeps using the configuration that is in the log.
     """
     if namespaces:
-        raise CannotDo("a scheduler must see the Pods of all namespaces, since they share the nodes: drop -n")
+        raise CannotDo(
+            "a scheduler must see the Pods of all namespaces, because they share the nodes: drop -n"
+        )
     if len(name) > _MAX_NAME_LENGTH or not re.fullmatch(rf"{_LABEL}(\.{_LABEL})*", name):
         raise CannotDo(f"--name {name!r} must be a lowercase RFC 1123 subdomain, such as 'ganger'")
 

@@ -25,7 +25,7 @@ _OPTIONS = (
         metavar="PORT",
         default=8470,
         show_default=True,
-        help="Port to listen on; 0: any free port.",
+        help="Port to listen on. 0 picks a free port.",
     ),
     click.option(
         "--allowed-host",
@@ -38,7 +38,8 @@ _OPTIONS = (
     click.option(
         "--auth",
         metavar="kubernetes|FILE|none",
-        help="Check tokens and rights by Kubernetes, by a file, or not at all. Required beyond loopback.",
+        help="Check tokens and permissions with Kubernetes, against a file, or not at all. Required unless "
+        "--host is a loopback address.",
     ),
     click.option(
         "--token-audience",
@@ -49,7 +50,9 @@ _OPTIONS = (
     ),
     click.option("--tls-cert", type=_FILE, metavar="FILE", help="Serve HTTPS with this certificate, in PEM."),
     click.option("--tls-key", type=_FILE, metavar="FILE", help="Private key of the certificate, in PEM."),
-    click.option("--read-only", is_flag=True, help="Refuse all changes over HTTP, and run no scheduler."),
+    click.option(
+        "--read-only", is_flag=True, help="Reject all changes over HTTP, and do not run the scheduler."
+    ),
 )
 
 
@@ -75,9 +78,13 @@ def serve_options(command: Command) -> Command:
 @options.saved_files_option("-f", "--from")
 @options.kinds_option
 @serve_options
-@click.option("--context", metavar="NAME", help="The kubeconfig context that `--auth kubernetes` asks.")
+@click.option(
+    "--context",
+    metavar="NAME",
+    help="The kubeconfig context of the cluster that checks tokens for `--auth kubernetes`.",
+)
 @options.kubeconfig_option
-@click.option("--no-worker", is_flag=True, help="Do not run the scheduler; another process does.")
+@click.option("--no-worker", is_flag=True, help="Do not run the scheduler, because another process runs it.")
 @pass_settings
 def command(
     settings: Settings,
@@ -89,8 +96,8 @@ def command(
 ) -> int:
     """Serve the HTTP API and the web page of a store, and schedule its simulated clusters.
 
-    kubectl works with this server. /ganger/v1 has the API of ganger, /docs describes all paths, /ui is the
-    web page. First the server checks the hash chain of the log.
+    kubectl works with this server. ganger's own API is under /ganger/v1, /docs describes all routes, and /ui
+    is the web page. At its start, the server checks the hash chain of the log.
 
     A simulated cluster continues at today's time, which adds events to its log. To change nothing, give
     --read-only, or -f with a file such as an exported log. Unless that file is a store, the clock stays at

@@ -42,9 +42,9 @@ if TYPE_CHECKING:
 def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_browser: bool) -> None:
     """Open the web page of a store, or of a saved or running cluster.
 
-    It only reads, listens on 127.0.0.1 without a token, and runs until it is interrupted. It leaves no file
-    behind. If you may not read all namespaces, it shows the namespace of the context. Without the permission
-    to watch Pods, it shows the cluster at one moment.
+    The server is read-only, listens on 127.0.0.1 without a token, and runs until you interrupt it. It leaves
+    no file behind. If you may not read all namespaces, the page shows the namespace of the context. If you
+    may not watch Pods, it shows the cluster as it was at the start.
     """
     observed = settings.observed
     if namespaces and (observed is None or observed.files):
@@ -75,7 +75,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
                 endpoint,
             )
             if not observed.files:
-                print_note("the Pods cannot be watched, so the page stays at this moment")
+                print_note("the Pods cannot be watched, so the page will not be updated")
         else:
             store, recorder, context = followed
             endpoint = endpoint._replace(title=context)

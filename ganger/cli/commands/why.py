@@ -48,28 +48,30 @@ class _WhyCommand(click.Command):
 @click.command(cls=_WhyCommand)
 @click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindParam())
 @options.namespace_option
-@click.option("-A", "--all-namespaces", is_flag=True, help="Without a name: ask about all namespaces.")
+@click.option(
+    "-A", "--all-namespaces", is_flag=True, help="List the jobs of all namespaces. Use it without a name."
+)
 @click.option(
     "--level",
     type=int,
     callback=_validate_level_option,
     default=1,
     show_default=True,
-    help="0: one-line answer; 1: the cause and what would help; 2: also all remedies, proofs and tables; "
-    "3: also every node with its scores.",
+    help="0: one-line answer; 1: the cause and what would help; 2: also all remedies, the evidence and "
+    "tables; 3: also every node with its scores.",
 )
 @click.option(
     "--deadline",
     type=options.SecondsParam(),
-    help="Time to search for changes that would help; 0: no search. Default: a fixed number of tries, "
+    help="How long to search for remedies. 0 skips the search. Default: a fixed number of simulations, "
     "which gives the same answer on every machine.",
 )
 @click.option(
     "--wait",
     type=_WaitTimeoutParam(),
     metavar="[TIMEOUT]",
-    help="With --context or --server: wait until the job starts, is stuck, or this time is over, as in "
-    "--wait=10m. Prints the answer whenever the cause changes.",
+    help="Wait until the job starts, cannot start, or the timeout passes, as in --wait=10m. Prints the "
+    "answer whenever the cause changes. Needs --context or --server.",
 )
 @options.output_option("json", "yaml")
 @options.at_option
@@ -91,14 +93,17 @@ def command(
     """Explain why a job has not started, or why a Pod or a group is not scheduled.
 
     KIND can be any kind of job: job/llama, pytorchjob/llama, deployment/web. NAMESPACE/NAME or a unique part
-    of a name is enough. Exit code 0: the job has started, or the Pod or group is scheduled with its minimum;
-    1: it is not, the group's Pods have failed, or ganger cannot tell; 2: the name is unknown.
+    of a name is enough. The first line of the answer gives the cause. "Cannot start" means that waiting will
+    not help, which is the same as the outlook `stuck` in JSON.
 
-    Without a name, it lists the jobs that have not started, grouped by cause, and searches for no remedies.
-    Exit code 1: there is such a job, or no Pod was read.
+    The exit code is 0 if the job has started, or if the Pod or the group's minimum of Pods is scheduled. It
+    is 1 if not, if the group's Pods have failed, or if ganger cannot tell. It is 2 if the name is unknown.
 
-    With --wait, exit code 0: the Pods run; 1: the timeout has passed, or a cause that waiting will not cure
-    has lasted 10 seconds; 2: the cluster has not answered for 15 seconds.
+    Without a name, ganger lists the jobs that have not started, grouped by cause and without remedies. The
+    exit code is 1 if there is such a job, or if no Pod was read.
+
+    With --wait, the exit code is 0 once the Pods are running. It is 1 after the timeout, or once it has been
+    clear for 10 seconds that waiting will not help. It is 2 if the cluster has not answered for 15 seconds.
     """
     if wait is not None:
         _validate_wait_option(settings, server, has_name=bool(words), at=at)

@@ -112,7 +112,7 @@ class Client:
         try:
             return msgspec.json.decode(answer, type=kind)
         except msgspec.DecodeError as error:
-            raise CannotDo(f"{self.who} gave an unknown answer to {path}: {error}") from error
+            raise CannotDo(f"{self.who} gave an unexpected answer to {path}: {error}") from error
 
     @contextmanager
     def _open_response(
@@ -321,7 +321,7 @@ def _describe_connection_error(cause: BaseException) -> str:
     """Return the words that follow the server's name in the message of a connection error."""
     match cause:
         case ssl.SSLCertVerificationError(verify_message=message):
-            return f"cannot be reached: {message}; {CA_FILE_ENV} names the authority to trust"
+            return f"cannot be reached: {message}; set {CA_FILE_ENV} to the certificate authority to trust"
         case OSError(strerror=str(text)):
             return f"cannot be reached: {text}"
         case TimeoutError():
@@ -411,7 +411,8 @@ def _authorization_headers(server: SplitResult) -> list[tuple[str, str]]:
         raise CannotDo(f"{TOKEN_ENV}: must be one line of ASCII")
     if token and server.scheme == "http" and not is_loopback_host(server.hostname or ""):
         warn(
-            f"{TOKEN_ENV} goes to {mask_secrets(server.geturl())} without TLS, so others can read it: use https://"
+            f"{TOKEN_ENV} is sent to {mask_secrets(server.geturl())} without TLS, so others can read it: "
+            "use https://"
         )
     return [("Authorization", f"Bearer {token}")] if token else []
 

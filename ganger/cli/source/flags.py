@@ -124,7 +124,10 @@ def _reject_source_conflict(
     if "store" in store_options and (reads_cluster or options.get("server") is not None):
         problem = "give only one of --store, --server, --context and -f"
     elif context.obj.overrides != NO_OVERRIDES:
-        problem = "kubectl's flags are not for a store; for its clusters, put --cluster before the command"
+        problem = (
+            "kubectl's flags do not apply to a store: to choose a cluster in the store, put --cluster "
+            "before the command"
+        )
     elif reads_cluster and not is_store_file(options.get("sources", ())):
         problem = "--cluster names a cluster of a store here: give kubectl's flags to `kubectl ganger`"
     else:

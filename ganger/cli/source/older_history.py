@@ -17,7 +17,7 @@ from ganger.history.history import EntryPage, to_history_entries
 from ganger.questions.history_question import LARGEST_PAGE, HistoryQuestion, take_page
 from ganger.store.chain import StoredEvent
 
-_NO_GAPS_NOTE = "The server is of an older release, so this history does not show when its recorder was down."
+_NO_GAPS_NOTE = "The server runs an older release, so this history does not show when its recorder was down."
 
 
 class _EventItem(msgspec.Struct):

@@ -62,7 +62,7 @@ class RemoteObjectReader:
             return self.list_objects(kind, namespace)
         except FromServer as refusal:
             if refusal.reason == "Forbidden":
-                warn(f"you may not list {kind.plural}, so those of a job are not looked at")
+                warn(f"you may not list {kind.plural}, so ganger ignores those that a job already has")
             elif refusal.reason != "NotFound":
                 raise
             return []

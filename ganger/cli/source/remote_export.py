@@ -68,7 +68,9 @@ def stream_export_lines(client: Client, period: PeriodQuery) -> Iterator[Iterato
         raise CannotDo(f"the export is not complete: in the answer of {client.who}, {error}") from error
     except FromServer as error:
         if error.reason == "Forbidden":
-            rule = "an export is only for readers of all namespaces who may get /ganger/v1/export"
+            rule = (
+                "to export the log, you must be allowed to read all namespaces and to get /ganger/v1/export"
+            )
             raise FromServer(error.reason, f"{error.message}; {rule}") from error
         if error.reason == "NotFound" and client.last_position():  # the cluster exists, so the route does not
             way = "upgrade it, or run `ganger log export` with its --store"

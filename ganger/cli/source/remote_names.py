@@ -26,7 +26,7 @@ def resolve_name_on_server(
         lacks_route = _NO_ROUTE in refusal.message or _NO_RIGHT_TO_ROUTE in refusal.message
         if lacks_route and kind is None:
             raise CannotDo(
-                f"{client.who} does not search for {name!r}: give KIND/NAMESPACE/NAME. {refusal}"
+                f"{client.who} cannot search for {name!r}: give KIND/NAMESPACE/NAME. {refusal}"
             ) from refusal
         is_surely_kind = namespace is not None or is_well_known_kind(kind or "")
         may_ask_directly = lacks_route or (refusal.reason == "Forbidden" and is_surely_kind)

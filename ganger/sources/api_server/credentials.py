@@ -231,8 +231,8 @@ class ExecPlugin:
             raise CredentialsFailed(f"the credential plugin {command!r}: {error.strerror}") from error
         except subprocess.TimeoutExpired as error:
             raise CredentialsFailed(
-                f"the credential plugin {command!r} did not end within {EXEC_TIMEOUT_S} seconds: "
-                "run it in a terminal to see what it waits for"
+                f"the credential plugin {command!r} did not finish within {EXEC_TIMEOUT_S} seconds: run it "
+                "in a terminal to see what it is waiting for"
             ) from error
         if done.returncode:
             said = (done.stderr or b"").decode(errors="replace").strip().splitlines()

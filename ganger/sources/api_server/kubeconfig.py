@@ -213,7 +213,9 @@ def read_data_or_file(data: str | None, file: str | None) -> bytes | None:
         try:
             return b64decode(data)
         except ValueError as error:
-            raise BadKubeconfig(f"a certificate or key in the kubeconfig is no base64: {error}") from error
+            raise BadKubeconfig(
+                f"a certificate or key in the kubeconfig is not valid base64: {error}"
+            ) from error
     return read_credential_file(file) if file else None
 
 

@@ -241,7 +241,7 @@ def _fetch_first_pages(
     lacks += describe_forbidden_kinds(read_in, optional)
     if not begun:
         advice = f"name your namespace with -n, or {ASK_A_SERVER}"
-        text = f"{client.who} lets this user read nothing in namespace {namespace}: {advice}"
+        text = f"{client.who} does not let this user read anything in namespace {namespace}: {advice}"
         raise RequestRefused(text, code=HTTPStatus.FORBIDDEN)
     scope = scope_of_rights(read_in, [namespace])
     return begun, lacks, scope.with_limits_of(ReadScope(incomplete=tuple(failed)))

@@ -45,7 +45,7 @@ def _create_context(
     try:
         context = ssl.create_default_context(cadata=_extract_pem_blocks(authorities) if authorities else None)
     except (ssl.SSLError, ValueError) as error:
-        raise BadKubeconfig("certificate-authority in the kubeconfig is no certificate in PEM") from error
+        raise BadKubeconfig("certificate-authority in the kubeconfig is not a certificate in PEM") from error
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if insecure:

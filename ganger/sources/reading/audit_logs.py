@@ -64,7 +64,8 @@ def open_audit_log(
             raise BadRequest(f"{name}: no change of a Node, Pod or PodGroup is in this audit log")
         if len(clusters) > 1:
             raise BadRequest(
-                f"{name} is of {len(clusters)} clusters: {first_few(sorted(clusters))}. Export one alone"
+                f"{name} covers {len(clusters)} clusters: {first_few(sorted(clusters))}. Export only one of "
+                "them"
             )
         objects = FollowedObjects(resources)
         observed = (

@@ -123,6 +123,6 @@ def _simulator_export_items(export: dict[str, Any], source: str) -> Iterator[tup
         for number, item in enumerate(items if isinstance(items, list) else ()):
             place = f"{source}, {name}[{number}]"
             if not isinstance(item, dict):
-                raise BadRequest(f"{place}: an object is a mapping of fields")
+                raise BadRequest(f"{place}: an object must be a mapping of fields")
             of = {"kind": name} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
             yield {**of, **item}, place

@@ -116,7 +116,8 @@ def check_same_cluster(moments: Iterable[TimedObservation]) -> None:
         uid, file = first_seen.setdefault(identity, (metadata.uid, _source_file_name(moment)))
         if uid != metadata.uid:
             raise BadSource(
-                f"{file} and {_source_file_name(moment)} are of different clusters: give files of one"
+                f"{file} and {_source_file_name(moment)} come from different clusters: give files of one "
+                "cluster"
             )
 
 

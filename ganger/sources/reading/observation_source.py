@@ -114,9 +114,9 @@ class ObservationSource:
 def group_kind_and_key(body: dict[str, Any], place: str) -> tuple[str, str, str]:
     kind, metadata = body.get("kind"), body.get("metadata")
     if not isinstance(kind, str) or not kind:
-        raise BadRequest(f"{place}: kind: Required value: an object says of which kind it is")
+        raise BadRequest(f"{place}: kind: Required value: every object must have a kind")
     if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str):
-        raise BadSource(f"{place}: metadata.name: Required value: an object has a name")
+        raise BadSource(f"{place}: metadata.name: Required value: every object must have a name")
     api_group = str(body.get("apiVersion") or "").rpartition("/")[0]
     return api_group, kind, f"{metadata.get('namespace') or ''}/{metadata['name']}"
 

@@ -80,7 +80,7 @@ def _zip_members(file: BinaryIO, name: str, allowance: ReadBudget) -> Iterator[M
     def open_entry(entry: zipfile.ZipInfo) -> IO[bytes]:
         # zipfile decompresses other methods without a limit on memory.
         if entry.flag_bits & 1 or entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
-            raise BadRequest(f"{name} has a password, or another compression than deflate: {_UNPACK}")
+            raise BadRequest(f"{name} is encrypted, or uses a compression other than deflate: {_UNPACK}")
         return archive.open(entry)
 
     with zipfile.ZipFile(cast(IO[bytes], _ReadLimitedFile(file, name))) as archive:

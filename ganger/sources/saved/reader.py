@@ -231,9 +231,7 @@ class _FileCollector:
                 f"{self._name} has redacted values, which are read as text: {first_few(redacted)}"
             )
         if self._others and self._only_scheduling:
-            saved.notes.append(
-                f"{self._name}: passed over {count_noun(self._others, 'file')} of other content"
-            )
+            saved.notes.append(f"{self._name}: skipped {count_noun(self._others, 'unrelated file')}")
         saved.lacks = list(dict.fromkeys(saved.lacks))
         return saved
 
