@@ -115,7 +115,7 @@ class DamageFound(CorruptLog):
 
 def describe_harmful_damage(stream: str, fault: str) -> str:
     return (
-        f"{fault}. The log of cluster {stream!r} is damaged, and its current state may be affected, so no "
+        f"{fault}. The log of cluster {stream!r} is damaged, and its present state may be affected, so no "
         "Pod is bound. To recover, keep this store as evidence, run `ganger db backup --salvage FILE`, and "
         "restore FILE into a new store. If you repair this store instead, run `ganger log verify` "
         "afterwards"

@@ -241,7 +241,7 @@ class DamageMetrics(Collector):
             "ganger_log_damaged", "1 if the log was found damaged", labels=["cluster"]
         )
         stopped = GaugeMetricFamily(
-            "ganger_log_refuses_writes", "1 if that damage may affect the current state", labels=["cluster"]
+            "ganger_log_refuses_writes", "1 if that damage may affect the present state", labels=["cluster"]
         )
         unverified = GaugeMetricFamily(
             "ganger_log_unverified_events",

@@ -215,7 +215,7 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
     if part.start is not None:
         cut = part.start.head
         loss = (
-            f"contains its current state, but not its history up to position {cut.position} "
+            f"contains its present state, but not its history up to position {cut.position} "
             f"({rfc3339(cut.at)})"
         )
         if part.is_start_unchecked:
@@ -224,7 +224,7 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
             )
     elif part.until:
         loss = (
-            f"does not contain its current state: it ends at position {part.until} of {log.head().position}"
+            f"does not contain its present state: it ends at position {part.until} of {log.head().position}"
         )
     else:
         loss = "contains nothing of this cluster"
