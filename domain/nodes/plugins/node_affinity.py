@@ -86,22 +86,32 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
         """Describe the required labels and their values on nodes; only the lacking ones if no node fits."""
-        if (difference := find_unmet_node_labels(shape, cluster.nodes)) is not None:
-            yield "; ".join(
-                _describe_missing_label(each, one, cluster.nodes)
-                for each in (difference, *_difference_of_other_nodes(shape, difference, cluster.nodes))
-                for one in each.lacked[:_MAX_LISTED]
-            )
+        if missing := describe_missing_labels(shape, cluster.nodes):
+            yield from missing
             return
         wanted = [f"{key}={value}" for key, value in shape.node_selector]
         wanted += [" or ".join(map(term_text, shape.required))] if shape.required else []
         keys = [key for key, _ in shape.node_selector]
         keys += [one.key for term in shape.required or () for one in term.labels]
-        there = []
+        yield f"it needs a node with {', '.join(wanted)}"
         for key in list(dict.fromkeys(keys))[:_MAX_LISTED]:
             values = Counter(node.labels[key] for node in cluster.nodes if key in node.labels)
-            there.append(f"label {key}: {_describe_label_values(values)}")
-        yield "; ".join((f"it needs a node with {', '.join(wanted)}", *there))
+            if values:
+                yield f"for the label {key}, {_describe_label_values(values)}"
+            else:
+                yield f"no node has the label {key}"
+
+
+def describe_missing_labels(shape: PodShape, nodes: Sequence[NodeFacts]) -> tuple[str, ...]:
+    """Return a sentence for each label that the closest nodes lack; none if the labels are not the cause."""
+    difference = find_unmet_node_labels(shape, nodes)
+    if difference is None:
+        return ()
+    return tuple(
+        _describe_missing_label(each, one, nodes)
+        for each in (difference, *_difference_of_other_nodes(shape, difference, nodes))
+        for one in each.lacked[:_MAX_LISTED]
+    )
 
 
 def _difference_of_other_nodes(
@@ -122,17 +132,16 @@ def _difference_of_other_nodes(
 def _describe_missing_label(
     difference: LabelDifference, wanted: Requirement, nodes: Sequence[NodeFacts]
 ) -> str:
-    """Return a text such as `no node has pool=trainig; did you mean training?`"""
+    """Return a text such as `no node has the label pool=trainig (did you mean training?)`."""
     which, text = "no node", selector_text((wanted,))
     if any(selects_labels((wanted,), node.labels) for node in nodes):
         which, nodes = f"no node with {selector_text(difference.met)}", difference.nearest
     if (meant := difference.correct_typo(wanted)) is not None:
-        return (
-            f"{which} has {text}; did you mean {meant.values[0] if meant.key == wanted.key else meant.key}?"
-        )
+        correction = meant.values[0] if meant.key == wanted.key else meant.key
+        return f"{which} has the label {text} (did you mean {correction}?)"
     if values := Counter(node.labels[wanted.key] for node in nodes if wanted.key in node.labels):
         return (
-            f"{which} {'has' if wanted.operator == 'In' else 'matches'} "
+            f"{which} {'has the label' if wanted.operator == 'In' else 'matches'} "
             f"{text} ({_describe_label_values(values)})"
         )
     return f"{which} has the label {text}"
@@ -149,8 +158,6 @@ def _node_names_allowed_by(term: SelectorTerm) -> frozenset[str] | None:
 
 
 def _describe_label_values(values: Mapping[str, int]) -> str:
-    if not values:
-        return "no node has it"
     ranked = sorted(values.items(), key=lambda item: (-item[1], item[0]))
     told = [
         f"{count} {by_count(count, 'node has', 'nodes have')} {value or '(empty)'}" for value, count in ranked

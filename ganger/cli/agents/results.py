@@ -54,11 +54,12 @@ class ToolWarning(Said):
 
 @view_of(ShownFinding)
 class ToolFinding(ToolData):
-    """One cause. `text` is ganger's own sentence."""
+    """One cause. `summary` is the cause in one sentence, and `text` adds the details."""
 
     stage: Shared
     code: Shared
     status: Shared
+    summary: Shared
     text: Shared
     objects: Shared = Field([])
     said: Shared = None
@@ -93,15 +94,15 @@ class ToolJob(ToolData):
 
 @view_of(HelpfulChange)
 class ToolRemedy(ToolData):
-    """A change that would help. Propose it to the user, and do not run its commands."""
+    """A remedy. Propose it to the user, and do not run its commands."""
 
     change: Shared
-    proved: Shared = Field(description="Whether it started the job in a copy of the cluster.")
+    proved: Shared = Field(description="Whether it started the job in a simulation.")
     remains: Shared = Field("", description="What would still keep the job from starting.")
     then_waits: Shared = Field(False, description="Whether the job then only waits for running jobs.")
     others: Shared = Field("", description="What it means for other jobs.")
-    caveat: Shared = Field("", description="The waiting jobs that can take the room first.")
-    level: Shared = Field(1, description="2 marks a change that is seldom a good choice.")
+    caveat: Shared = Field("", description="The waiting jobs that can take the capacity first.")
+    level: Shared = Field(1, description="2 marks a remedy that is seldom a good choice.")
     commands: Shared = Field([])
 
 
@@ -134,7 +135,7 @@ class ToolAdmission(ToolData):
 
 @view_of(Holder)
 class ToolHolder(ToolData):
-    """Pods that have what the job lacks. `workload` is their job."""
+    """Pods that use what the job needs. `workload` is their job."""
 
     object: Shared
     workload: Shared = None
@@ -150,8 +151,10 @@ class WhyAnswer(ToolAnswer):
     started: Shared = Field(description="Null if ganger cannot tell.")
     waiting_since: Shared = None
     findings: Shared = Field(description="The main cause is first.")
-    warnings: Shared = Field([], description="What else is said of its objects, the newest first.")
-    stops: list[str] = Field([], description="Evictions and restarts: how often, the last five, and cures.")
+    warnings: Shared = Field([], description="Other warnings about its objects, the newest first.")
+    stops: list[str] = Field(
+        [], description="Evictions and restarts: how often, the last five, and remedies."
+    )
     changes: Shared = Field([], description="If left out, something may still have changed.")
     would_help: Shared = Field(description="Alternatives, the most sensible one first.")
     admission: Shared = None
@@ -309,7 +312,7 @@ class ToolEffect(ToolData):
     placed: Shared = Field(0, description="Pods that get other `nodes` than without the change.")
     waiting: Shared = Field(0, description="Pods that get no node.")
     nodes: Shared = Field([])
-    said: Said | None = Field(None, description="Why its scheduler may still refuse it.")
+    said: Said | None = Field(None, description="Why its scheduler may still reject it.")
 
 
 @view_of(WaitingForCause)

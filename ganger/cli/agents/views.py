@@ -41,7 +41,6 @@ from ganger.cli.text.whatif import (
     warning_sentences,
 )
 from ganger.domain import events as ev
-from ganger.domain.kube.wording import count_noun
 from ganger.quota.listing import QuotaJob, QuotaQueue
 from ganger.report.summary import summary_sentences
 from ganger.report.totals import Report, ReportGroup
@@ -95,14 +94,14 @@ def _stop_sentences(explanation: Explanation) -> list[str]:
 
 def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
     if waits_or_may_not_run(explanation) and not explanation.findings:
-        yield "The server gave no findings. It may be of an earlier release"
+        yield "The server gave no findings. It may run an earlier release"
     if waits_or_may_not_run(explanation) and not explanation.would_help:
         yield f"Would help: {no_remedy_message(explanation)}"
     elif explanation.would_help_cut_off:
-        yield "The search for more changes that would help reached its limit"
+        yield "The search for remedies reached its time limit"
     yield from explanation.would_help_failures or ()
     if left := untried_remedies_text(explanation):
-        yield f"Changes that were {left}"
+        yield f"Remedies that were {left}"
     if limits := describe_search_limits(explanation.changes_limits or ()):
         yield limits
 
@@ -229,18 +228,18 @@ def _describe_job_outcome(result: WhatIf, about: Explanation) -> str:
     ]
     for same in result.waiting_by_cause:
         if same.jobs[0] in names:
-            parts.append(f"it still waits: {same.because}")
+            parts.append(f"it is still waiting: {same.because}")
         elif not names.isdisjoint(same.jobs):
-            parts.append(f"it still waits, with the cause {same.code or 'not looked up'}")
+            parts.append(f"it is still waiting, with the cause {same.code or 'not looked up'}")
     if not parts:
-        parts = ["no Pod of it starts, stops or moves"]
+        parts = ["none of its Pods starts, stops or moves"]
         if not about.started:
             parts.append(f"it {describe_job_state(about)}")
     return f"{name}: {'; '.join(parts)}"
 
 
 def _describe_effect_on_job(job: JobDifference) -> str:
-    waits = f", and {count_noun(job.waiting, 'Pod')} of it would have no node" if job.waiting else ""
+    waits = f", and {job.waiting} of its Pods would have no node" if job.waiting else ""
     effect = f"the effect on it is `{job.effect}`{waits}"
     shift = describe_start_shift(job)
     return f"it starts {shift}; {effect}" if shift else effect

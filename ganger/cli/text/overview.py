@@ -1,21 +1,15 @@
 """The jobs that have not started, as a table. Jobs with the same cause are adjacent, and idle jobs last."""
 
-from typing import Final
-
 from rich.text import Text
 
-from ganger.cli.console import COLUMN_GAP, PIPE, Screen
-from ganger.cli.text.lines import TextLines, truncate_line
+from ganger.cli.console import PIPE, Screen
+from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.interpreting.findings.finding import Outlook
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
-
-_MIN_CAUSE_WIDTH: Final = 40
-_LINES_OF_CAUSE: Final = 3
-"""A screen shows about so many lines of a cause. A pipe gets the whole cause in one line."""
 
 
 def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
@@ -30,20 +24,9 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
             page.add_line(jobs.not_looked_at)
     if count:
         items = sorted(jobs.items, key=lambda each: each.outlook is Outlook.IDLE)
-        heads = ["JOB", "AGE", "GPUS", "OUTLOOK", "STAGE"]
         rows = [_job_row(each, jobs) for each in items]
-        left = page.width - sum(
-            max(map(len, column)) + len(COLUMN_GAP) for column in zip(heads, *rows, strict=True)
-        )
-        cause_width = max(left, _MIN_CAUSE_WIDTH) * _LINES_OF_CAUSE
-        for row, each in zip(rows, items, strict=True):
-            cause = each.findings[0]
-            if screen.is_pipe or len(cause.text) <= cause_width:
-                row.append(cause.text)
-            else:
-                row.append(truncate_line(cause.details, cause_width))
         page.add_blank_line()
-        add_listing_table(page, (*heads, "CAUSE"), rows, align="<>><<~")
+        add_listing_table(page, ("JOB", "AGE", "GPUS", "OUTLOOK", "STAGE", "CAUSE"), rows, align="<>><<~")
         if jobs.not_looked_at_note:
             page.add_blank_line()
             page.add_line(jobs.not_looked_at_note)
@@ -66,4 +49,5 @@ def _job_row(each: UnstartedJob, jobs: UnstartedJobs) -> list[str]:
         "-" if each.cards is None else format_gpus(each.cards),
         each.outlook or Outlook.UNKNOWN,
         each.findings[0].stage,
+        each.findings[0].summary,
     ]

@@ -17,16 +17,18 @@ from ganger.cli.source.flags import hint_command_at_same_moment
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
 from ganger.cli.text.stop_lines import all_stop_lines, stops_line
 from ganger.domain.kube.wording import shorten_message
-from ganger.interpreting.findings.finding import Effect, Fix, Outlook, Stage
+from ganger.interpreting.findings.finding import Effect, Outlook, Stage
 from ganger.interpreting.findings.shortage import Horizon
 from ganger.interpreting.findings.shown import ShownFinding, ShownWarning
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
     agreement_text_by_quote,
+    could_change_answer,
     describe_remedy,
     describe_remedy_test_result,
     headline_of,
     no_remedy_message,
+    offered_remedies,
     remedies_of,
     rival_jobs_caveat,
     secondary_findings,
@@ -59,7 +61,6 @@ _MAX_OTHER_CAUSES: Final = 4
 _MAX_OTHER_FACTS: Final = 3
 _MAX_CIRCUMSTANCES: Final = 2
 _MAX_CHANGES: Final = 4
-_MAX_REMEDIES: Final = 4
 _DOUBTS_LABEL: Final = "Not checked"
 _COLOURS: Final = {Effect.BLOCKS: "red", Effect.CLEARED: "green"}
 
@@ -81,10 +82,14 @@ def add_causes(
     clauses, others, width = headline_of(answer).clauses, secondary_findings(answer), page.fact_width
     if room is None:
         passages = [("Because", wrap_lines(each, width)) for each in clauses]
-        passages += [(label, wrap_lines(each.text, width)) for label, each in others]
+        passages += [(label, wrap_lines(fact, width)) for label, each in others for fact in _facts_of(each)]
         page.add_field_if_set(*counts)
     else:
-        others = [(label, _shorten_if_passing(answer, each)) for label, each in others if each.level == 1]
+        others = [
+            (label, _shorten_if_passing(answer, each))
+            for label, each in others
+            if each.level == 1 and could_change_answer(each, answer)
+        ]
         left = page.scale_line_count(min(room.causes, _LINES_WITH_NOTES)) - len(page.lines)
         causes, is_cut = _fit_causes_to_lines(page, clauses, others, left)
         if is_cut:  # notes go before a cause is cut
@@ -108,11 +113,15 @@ def add_causes(
         above = label
 
 
+def _facts_of(finding: ShownFinding) -> tuple[str, ...]:
+    return finding.summary, *finding.further_clauses
+
+
 def _shorten_if_passing(answer: Explanation, finding: ShownFinding) -> ShownFinding:
     """Return only the summary of a later obstacle that a wait clears."""
     is_shortage_of_today = finding.shortage and finding.shortage.horizon is Horizon.NOW
     if finding.status is Effect.WOULD_BLOCK and (answer.outlook is Outlook.WAITING or is_shortage_of_today):
-        return replace(finding, text=finding.summary, clauses=())
+        return replace(finding, clauses=())
     return finding
 
 
@@ -121,16 +130,15 @@ def _fit_causes_to_lines(
 ) -> tuple[list[tuple[str, list[str]]], bool]:
     """Fit the causes and unchecked findings into `max_lines`; return them, and whether a cause was cut.
 
-    Unchecked findings share one paragraph. A long cause loses its summary first, since its details have the
-    names and numbers.
+    Each fact begins a new line. A further cause loses its last facts first.
     """
     width, brief = page.fact_width, page.scale_line_count(2)
     causes = [(label, each) for label, each in others if each.status not in (Effect.UNKNOWN, Effect.CLEARED)]
-    doubts = "; ".join(
+    doubts = [
         each.summary if each.is_about_unread else each.text
         for _, each in others
         if each.status is Effect.UNKNOWN
-    )
+    ]
 
     def labelled_passages(most: int | None) -> Iterator[tuple[str, list[str]]]:
         yield (
@@ -138,12 +146,9 @@ def _fit_causes_to_lines(
             [line for each in clauses for line in wrap_lines(each, width, most and max(most, brief + 1))],
         )
         for label, each in causes[:_MAX_OTHER_CAUSES]:
-            is_brief = len(wrap_lines(each.text, width)) <= min(most or brief, brief)
-            for fact in (
-                [each.text] if is_brief or not each.clauses else each.clauses[: most or _MAX_OTHER_FACTS]
-            ):
+            for fact in _facts_of(each)[: min(most or _MAX_OTHER_FACTS, _MAX_OTHER_FACTS)]:
                 yield label, wrap_lines(fact, width, most)
-        yield _DOUBTS_LABEL, wrap_lines(doubts, width, min(most or brief, brief))
+        yield _DOUBTS_LABEL, wrap_lines("; ".join(doubts), width, min(most or brief, brief))
 
     for most in (None, *range(max_lines, 0, -1)):
         if sum(len(lines) for _, lines in labelled_passages(most)) <= max_lines:
@@ -156,7 +161,7 @@ def _fit_causes_to_lines(
 
 
 def add_stops(page: TextLines, answer: Explanation, *, lists_all: bool) -> None:
-    """Add how often the job was stopped, its last stop or all stops, and the cures of repeated causes."""
+    """Add how often the job was stopped, its last stop or all stops, and remedies for repeated causes."""
     if not answer.stop_summary:
         return
     width = page.fact_width
@@ -190,6 +195,8 @@ def add_quoted_messages(
 
     quotes = dict(list(agreement_text_by_quote(answer).items())[: None if room is None else 1])
     for quote, opinion in quotes.items():
+        if room is not None and not (quote.message or opinion):
+            continue
         who = ", ".join(filter(None, (quote.by, format_time_since(answer, quote.since, exact=exact))))
         page.add_labelled("Said by", "; ".join(filter(None, (who, opinion))))
         if quote.message:
@@ -208,7 +215,7 @@ def add_quoted_messages(
         and answer.waiting_for_nodes_since is not None
         and not (warnings or has_nodes)
     ):
-        page.add_field_if_set("Said by", "no message of its scheduler was found")
+        page.add_field_if_set("Said by", "ganger found no message from its scheduler")
     _add_warnings(page, answer, room, warnings[: None if room is None else _MAX_WARNINGS])
 
 
@@ -275,10 +282,8 @@ def add_remedies(
         ]
 
     shown: list[HelpfulChange] = []
-    for remedy in every if is_whole else [each for each in every if each.level == 1][:_MAX_REMEDIES]:
-        # A command that deletes running work is not given in passing.
-        is_drastic = shown and remedy.loses and remedy.kind == Fix.DELETE.json_name and not is_whole
-        lines = list(remedy_lines(replace(remedy, commands=()) if is_drastic else remedy, width))
+    for remedy in every if is_whole else offered_remedies(every):
+        lines = list(remedy_lines(remedy, width))
         left = (
             page.scale_line_count(MAX_ANSWER_LINES)
             - len(page.lines)
@@ -294,13 +299,18 @@ def add_remedies(
         page.add_labelled_lines("" if shown else "Would help", lines)
         shown.append(remedy)
     if not shown:
-        none = no_remedy_message(answer) if searched else "not searched for, since --deadline is 0"
+        none = (
+            no_remedy_message(answer)
+            if searched
+            else "ganger did not look for remedies, because --deadline is 0"
+        )
         page.add_labelled_lines(
             "Would help", wrap_lines(none, width, None if is_whole else page.scale_line_count(3))
         )
     page.add_labelled_lines("", limit)
     page.add_labelled_lines("Note", caveat_lines(shown))
-    return sum(each not in shown and not each.is_not_enough for each in every)
+    printed = {each.change for each in shown}
+    return sum(each.change not in printed and not each.is_not_enough for each in every)
 
 
 def _remedy_search_limit_lines(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:
@@ -308,7 +318,10 @@ def _remedy_search_limit_lines(answer: Explanation, width: int, *, is_whole: boo
         return []
     left = untried_remedies_text(answer)
     named = wrap_lines(left, width, None if is_whole else 1) if left else []
-    return [*wrap_lines("the search for more reached its limit; --deadline extends it", width), *named]
+    return [
+        *wrap_lines("the search for remedies reached its time limit, which --deadline extends", width),
+        *named,
+    ]
 
 
 def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:

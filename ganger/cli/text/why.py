@@ -72,19 +72,17 @@ def render_why(
             if len(page.lines) < usual:
                 break
         if page.lines != [line for line in whole.lines if line.plain]:
-            changes = f"{count_noun(left_out, 'more change')} that would help, and " if left_out else ""
-            page.add_field_if_set("More", (f"--level 2 shows {changes}all details", FAINT))
+            remedies = f"{count_noun(left_out, 'more remedy')} and " if left_out else ""
+            page.add_field_if_set("More", (f"--level 2 shows {remedies}all details", FAINT))
     text = page.text()
     text.rstrip()
     return text
 
 
 def _add_headline_only_answer(page: TextLines, answer: Explanation) -> None:
-    """Add the headline. For a Pod or a group, also its scheduler's message, or why it does not run."""
+    """Add the headline. For a Pod or a group, also its scheduler's message, unless its cause lies later."""
     add_headline(page, answer)
-    if answer.job is None and answer.placed and waits_or_may_not_run(answer):
-        page.add_field_if_set("Because", answer.findings[0].details)
-    elif answer.job is None:
+    if answer.job is None and not (answer.placed and waits_or_may_not_run(answer)):
         _add_scheduler_message(page, answer)
     for gap in answer.not_watched or ():
         page.add_field_if_set("Out of date?", gap)
@@ -105,12 +103,8 @@ def _add_causes_and_remedies(
     add_headline(page, answer)
     if answer.job is None and not in_doubt:
         _add_scheduler_message(page, answer)
-    counts = "Pods", format_pod_counts(answer)
-    needs_no_nodes = answer.placed or answer.is_failed_group
-    if answer.job is None and answer.quorum is not None and not (is_whole or needs_no_nodes):
-        counts = _member_counts_label_and_text(answer.quorum)
     has_tree = in_doubt and not is_whole and answer.tree is not None and not answer.placed
-    add_causes(page, answer, ("", "") if has_tree and answer.job is None else counts, budget)
+    add_causes(page, answer, _counts_label_and_text(answer, is_whole=is_whole, has_tree=has_tree), budget)
     is_counted = any(each.shortage for each in answer.findings[:1])  # then the cause names the groups
     if has_tree and not is_counted:
         add_short_group_tree(page, answer)
@@ -137,6 +131,18 @@ def _add_causes_and_remedies(
     return add_remedies(
         page, answer, is_whole=is_whole, searched=searched, must_fit=budget == LINE_BUDGETS[-1]
     )
+
+
+def _counts_label_and_text(answer: Explanation, *, is_whole: bool, has_tree: bool) -> tuple[str, str]:
+    """Return the line below the headline. For a Pod or group, it has the status if the headline has not."""
+    if answer.job is not None:
+        return "Pods", format_pod_counts(answer)
+    is_waiting = not (answer.placed or answer.is_failed_group)
+    status = "" if answer.verdict in headline_of(answer).state or not is_waiting else answer.verdict.value
+    if answer.quorum is None or is_whole or has_tree or not is_waiting:
+        return "Status", status
+    label, members = _member_counts_label_and_text(answer.quorum)
+    return label, f"{members} ({status})" if status else members
 
 
 def _add_answer_and_details(page: TextLines, answer: Explanation, level: int, *, searched: bool) -> None:
@@ -185,7 +191,7 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
         queued = format_subject(explanation.entity), describe_wait_time_and_attempts(explanation, exact=exact)
         page.add_field_if_set("Queued as", ", ".join(filter(None, queued)))
     else:
-        page.add_field_if_set("Waits", describe_wait_time_and_attempts(explanation, exact=exact))
+        page.add_field_if_set("Waiting", describe_wait_time_and_attempts(explanation, exact=exact))
     page.add_labelled_lines("Used by", resource_user_lines(explanation, exact=exact))
     page.add_field_if_set("Overtaken by", describe_overtakers(explanation, exact=exact))
     if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
@@ -194,7 +200,7 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
     if explanation.line is not None:
         _add_jobs_ahead_in_queue(page, explanation.line)
     if explanation.lane != "unschedulable":  # there the note is more precise
-        page.add_field_if_set("Tried when", describe_retry_triggers(explanation.woken_by))
+        page.add_field_if_set("Retried when", describe_retry_triggers(explanation.woken_by))
     if explanation.attempt is not None and explanation.before is None:
         page.add_field_if_set("Attempt", *_attempt_text_parts(explanation, explanation.attempt, exact=exact))
     page.add_field_if_set("No details", explanation.not_repeated or "")
@@ -214,7 +220,7 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
 def _eviction_label_and_text(answer: Explanation, evicted: Eviction, *, exact: bool) -> tuple[str, str]:
     by, at = format_subject(evicted.by), format_past_time(answer, evicted.time, exact=exact)
     if evicted.released:
-        return "Released", f"for {by} {at}: its gang stayed below its minimum"
+        return "Released", f"for {by} {at}, because its gang stayed below its minimum"
     pod = f"Pod {evicted.pod.rpartition('/')[2]} " if evicted.pod else ""
     return "Preempted", f"{pod}by {by} {at}, attempt at position {evicted.attempt_position}"
 

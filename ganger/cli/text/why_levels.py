@@ -31,7 +31,7 @@ def add_topology_domain_tables(page: TextLines, placements: Sequence[Placement])
         by_group.setdefault(each.group, []).append(each)
     for group, domains in by_group.items():
         page.add_blank_line()
-        result = f": {len(domains)} domains of {domains[0].key}, the group fits in none"
+        result = f": {len(domains)} domains of {domains[0].key}, and the group fits in none"
         page.add_line("  ", (format_subject(group), LABEL), result)
         headers = ("domain", "nodes", "fit", "free", "needed", "why")
         add_table(page, headers, list(map(_topology_domain_row, domains)), align="<>>>>~", indent=4)
@@ -66,7 +66,7 @@ def _describe_chosen_node(look: NodeOverview) -> str:
     if look.by == "nomination":
         choice = f"chosen: {look.chosen.node} (nominated before, score {look.chosen.total})"
     if look.second_best is None:
-        return f"{choice}; it fits on no other node"
+        return f"{choice}, the only node that it fits on"
     return f"{choice}; {second_best_node_text(look.second_best)}"
 
 

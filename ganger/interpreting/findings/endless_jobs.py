@@ -3,9 +3,11 @@
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.phrase import Phrase, Ref, RefList
+from ganger.domain.kube.wording import by_count
+from ganger.interpreting.findings.shortage_words import runs_until_deleted
 
 RESTART_POLICY_ADVICE: Final[Phrase] = (
-    "by default, Pods run until they are deleted; give batch Pods restartPolicy: Never",
+    "a Pod finishes by itself only with restartPolicy Never or OnFailure",
 )
 
 
@@ -16,9 +18,9 @@ class EndlessJobs(NamedTuple):
     has_others: bool
 
     def describe(self) -> Phrase:
-        is_one = len(self.named) == 1 and not self.has_others
-        predicate = "is in the way, and does not end" if is_one else "are in the way, and do not end"
-        return (*self._names(), f" {predicate} (restartPolicy: Always)")
+        count = 1 if len(self.named) == 1 and not self.has_others else 2
+        verb = by_count(count, "is", "are")
+        return (*self._names(), f" {verb} in the way, and {runs_until_deleted(count)}")
 
     def _names(self) -> Phrase:
         if not self.named:

@@ -2,14 +2,13 @@
 
 import enum
 from collections.abc import Iterable, Iterator
-from itertools import islice
 
 import msgspec
 
 from ganger.domain.kube.phrase import Phrase, Private, Ref, RefList, refs_in
 from ganger.interpreting.findings.codes import NOT_READ, Code, Trait, codes_with
 from ganger.interpreting.findings.edits import Edit
-from ganger.interpreting.findings.endless_jobs import EndlessJobs
+from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE, EndlessJobs
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.findings.quota_shortage_words import describe_quota_shortage, quota_shortage_facts
 from ganger.interpreting.findings.remedy_kinds import Fix as Fix  # whoever makes a Remedy needs it
@@ -237,7 +236,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     a program decides whose rules or objects ganger does not know, so that it cannot tell if waiting helps.
 
     A lack of room has its figures in `shortage`, and `clauses` has only further facts. The answer sets
-    `standing`, such as `waits its turn`, and `is_detail` for a cause that passes while another cause lasts.
+    `standing`, such as `is waiting behind 3 jobs`, `overtaking`, such as `2 later jobs started before it`,
+    and `is_detail` for a cause that passes while another cause lasts.
 
     Two fields list codes of other findings, which an answer need not contain. A stage stands for all its
     blocking findings.
@@ -268,6 +268,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     topic: Topic | None = None
     shortage: NodeShortage | QuotaShortage | None = None
     standing: str = ""
+    overtaking: str = ""
     is_detail: bool = False
     allows_manual_nodes: bool = False
     """Whether this answer of an autoscaler leaves the advice to add nodes by hand."""
@@ -287,29 +288,33 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def details(self) -> tuple[Phrase, ...]:
-        """The facts that the summary leaves out."""
-        endless = () if self.endless is None else (self.endless.describe(),)
-        return *endless, *self._details_of_shortage(), *self.clauses
+        """The facts that the summary leaves out. Endless jobs are named once, and advice comes last."""
+        details = (*(each for each in self._facts_of_shortage() if each != self.summary), *self.clauses)
+        if self.endless is None:
+            return details
+        are_named = self.endless.named and set(self.endless.named) <= set(refs_in(details))
+        return *(() if are_named else [self.endless.describe()]), *details, RESTART_POLICY_ADVICE
 
-    def _details_of_shortage(self) -> Iterator[Phrase]:
+    def _facts_of_shortage(self) -> Iterator[Phrase]:
         if isinstance(self.shortage, QuotaShortage):
-            yield from islice(quota_shortage_facts(self.shortage), 1, None)
+            yield from quota_shortage_facts(self.shortage)
         elif self.shortage is not None:
-            counted = (describe_shortage(self.shortage), *shortage_details(self.shortage))
-            yield from (fact for fact in counted if fact != self.summary)
+            yield describe_shortage(self.shortage)
+            yield from shortage_details(self.shortage)
 
     def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> "Finding":
-        """Return a copy that `shortage` explains. A shortage that stops the whole job is the summary."""
+        """Return a copy that `shortage` explains. It is the summary, unless the job need only wait."""
         if isinstance(shortage, QuotaShortage):
             summary = describe_quota_shortage(shortage)
             return msgspec.structs.replace(self, summary=summary, members=(), shortage=shortage)
         row = shortage.rows[0]
         resource = row.resource if row.usable and not is_unlisted(row.resource) else self.resource
         counted = msgspec.structs.replace(self, shortage=shortage, resource=resource)
-        if not self.needs_change or shortage.runs_in_turn:
+        if not self.needs_change:
             return counted
         summary = describe_shortage(shortage)
-        return msgspec.structs.replace(counted, summary=summary, members=tuple(refs_in([summary])))
+        members = self.members if shortage.runs_in_turn else tuple(refs_in([summary]))
+        return msgspec.structs.replace(counted, summary=summary, members=members)
 
     def with_endless_jobs(self, endless: EndlessJobs | None) -> "Finding":
         """Return a copy that names the `endless` jobs, if any. Its shortage must be final."""
@@ -323,7 +328,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         """The standing and all facts in one line. No `;` follows a clause that ends in `:`."""
         words: list[str | Ref | Private | RefList] = [f"it {self.standing}; "] if self.standing else []
         gap = ""
-        for fact in self.facts:
+        for fact in (*self.facts, *([(self.overtaking,)] if self.overtaking else [])):
             words += (gap, *fact)
             gap = " " if _ends_with_colon(fact) else "; "
         return tuple(words)

@@ -77,30 +77,25 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
             key = _remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0], is_guess=is_guess)
             ranked.append((key, remedy))
     remedies = [each for _, each in sorted(ranked, key=lambda each: each[0])]
-    if not all(each.is_detail for each in remedies):
-        of_headline = [each for _, each in ranked[: len(findings[0].remedies)]]
-        return _with_step_for_headline(remedies, of_headline, findings[0].code)
-    # With nothing better, the answer shows what is not enough, or else a smaller job.
-    shown = [each for each in remedies if not _stops_work_but_rivals_gain(each)]
-    return [
-        *(replace(each, is_detail=False) for each in shown),
-        *filter(_stops_work_but_rivals_gain, remedies),
-    ]
+    of_main_cause = [each for _, each in ranked[: len(findings[0].remedies)]] if findings else []
+    return _with_way_forward(remedies, of_main_cause)
 
 
-def _with_step_for_headline(ranked: list[Remedy], of_headline: Sequence[Remedy], code: str) -> list[Remedy]:
-    """Show a remedy that only lifts the headline's cause, unless a shown remedy is tested or for that cause.
+def _with_way_forward(ranked: list[Remedy], of_main_cause: Sequence[Remedy]) -> list[Remedy]:
+    """Show the hidden remedies that are a way forward, if no visible remedy is one.
 
-    With two missing objects, creating the first is not enough, and creating the second may be untested.
+    A way forward is tested, or is meant for the main cause. With two missing objects, for example, creating
+    the first is not enough. A remedy that stops work for the benefit of a rival always stays hidden.
     """
-    shown = [each for each in ranked if not each.is_detail]
-    if any(each.proved or each.then_waits or each in of_headline for each in shown):
+
+    def is_way_forward(remedy: Remedy) -> bool:
+        is_tested = remedy.proved or remedy.then_waits
+        return (is_tested or remedy in of_main_cause) and not _stops_work_but_rivals_gain(remedy)
+
+    if any(is_way_forward(each) for each in ranked if not each.is_detail):
         return ranked
-    lifting = (each for each in ranked if each in of_headline and each.remaining_code not in (None, code))
-    if (step := next((each for each in lifting if not _stops_running_work(each)), None)) is None:
-        return ranked
-    hidden = (each for each in ranked if each.is_detail and each is not step)
-    return [*shown, replace(step, is_detail=False), *hidden]
+    revealed = (replace(each, is_detail=False) if is_way_forward(each) else each for each in ranked)
+    return sorted(revealed, key=lambda each: each.is_detail)
 
 
 def _is_guess_about_autoscaler(finding: Finding, remedy: Remedy, every: Sequence[Remedy]) -> bool:

@@ -101,8 +101,8 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     largest: int
     """The most that any selected node has of the scarcest resource."""
     largest_after_daemons: int
-    unmet_labels: str = ""
-    """If no node is selected, a sentence with the values that the labels have instead."""
+    unmet_labels: tuple[str, ...] = ()
+    """If no node is selected, a sentence for each label that is missing, with the values that exist."""
     domains: tuple[str, ...] = ()
     """If no topology domain suits all rows, the domains that have a usable node for this row."""
     lacks_pod_slots: bool = False

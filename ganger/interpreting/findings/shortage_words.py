@@ -22,11 +22,16 @@ from ganger.interpreting.findings.shortage import (
 from ganger.interpreting.findings.shortage_resources import amount_with_name, is_devices, is_host_port
 
 MAX_TRAITS: Final = 4
+_MAX_CHARS_OF_OBSTACLES: Final = 90
+"""A summary names a second obstacle only if both together are no longer than this."""
 _PLURAL_VERBS: Final = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
 
 def describe_shortage(shortage: NodeShortage) -> Phrase:
-    """Return the cause in one sentence, such as `it needs 14 nodes with pool=h100, and there are 12`."""
+    """Return the cause in one sentence, such as `it needs 14 nodes with pool=h100, and there are only 12`.
+
+    The only objects that it refers to are the groups that have the need.
+    """
     row = shortage.rows[0]
     if not shortage.topology:
         return _describe_row(shortage, row)
@@ -39,8 +44,8 @@ def describe_shortage(shortage: NodeShortage) -> Phrase:
         return _describe_row(shortage, row)
     within = ", within" if row.unit is Unit.AMOUNT else " in"
     need = f"{_need_text(row, shortage.horizon)}{within} one {topology.noun}"
-    best = f"the best {topology.noun}, {topology.domain}, has {_domain_room_text(row, shortage.horizon)}"
-    return (*_subject(shortage, row, "needs"), f" {need}; {best}")
+    best = f"the best {topology.noun}, {topology.domain}, {_domain_room_text(row, shortage.horizon)}"
+    return (*_subject(shortage, row, "needs"), f" {need}, and {best}{_because_text(row, shortage.horizon)}")
 
 
 def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
@@ -50,7 +55,7 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
     if shortage.choice is not None:
         yield (_describe_choice(shortage.choice),)
         if shortage.choice.needed == 1:
-            yield ("the figures and remedies are for starting one of them, not all",)
+            yield ("the figures and remedies are for starting just one of them",)
     if shortage.groups:
         yield (f"{_pod_counts_text(shortage.groups)} must start together",)
     for topology in shortage.topology:
@@ -69,13 +74,13 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
         yield (f"in {_other_domain_text(shortage)}, {describe_nodes(nodes)}",)
     yield from map(_describe_ruled_out_domain, shortage.ruled_out)
     for group, own in shortage.hopeless:
-        yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
+        yield (f"waiting will not start {group.name}, because ", *describe_shortage(own))
 
 
 def main_obstacle(shortage: NodeShortage) -> Phrase:
-    """Return the fact that says why nodes cannot be used; empty if they are only too few, small or busy."""
+    """Return the first fact about unusable nodes that the summary leaves out; empty if there is none."""
     row = shortage.rows[0]
-    obstacles = {(row.unmet_labels,), *_unusable_node_details(row)}
+    obstacles = {*((each,) for each in row.unmet_labels), *_unusable_node_details(row)}
     return next((fact for fact in shortage_details(shortage) if fact in obstacles), ())
 
 
@@ -86,10 +91,14 @@ def describe_nodes(nodes: NodesWithTrait) -> str:
 
 
 def at_best_suffix(room: int, *, has_endless_jobs: bool) -> str:
-    """Return the words which say that `room` was counted after the end of the jobs that can end."""
+    """Return the words which say that `room` was counted after the running jobs have finished."""
     if not has_endless_jobs:
-        return ", even after running jobs end"
+        return ", even when the running jobs finish"
     return " at best" if room else ""
+
+
+def runs_until_deleted(count: int) -> str:
+    return by_count(count, "runs until it is deleted", "run until they are deleted")
 
 
 # The need and the room
@@ -98,23 +107,26 @@ def at_best_suffix(room: int, *, has_endless_jobs: bool) -> str:
 def _describe_choice(choice: Choice) -> str:
     groups = _part_names(choice.groups)
     if choice.needed == 1:
-        return f"{groups} need not wait for each other, but none of them has room"
+        return f"{groups} need not wait for each other, but none of them fits"
     return f"it needs any {choice.needed} of the groups {groups}"
 
 
 def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
     if row.unmet_labels:
-        return (*_subject(shortage, row, "selects"), " no existing node")
+        subject = _subject(shortage, row, "matches")
+        lead = () if subject == ("it matches",) else (*subject, " no node, because ")
+        return (*lead, row.unmet_labels[0])
     where = _domain_text(shortage)
     if row.requests[row.resource] > row.largest_after_daemons and row.unit is not Unit.AMOUNT:
         return (*_subject(shortage, row, "requests"), f" {_oversized_text(row, where)}")
     need = _need_text(row, shortage.horizon)
-    return (*_subject(shortage, row, "needs"), f" {need}{where}, {_room_text(row, shortage.horizon)}")
+    room = _room_text(row, shortage.horizon) + _because_text(row, shortage.horizon)
+    return (*_subject(shortage, row, "needs"), f" {need}{where}, and {room}")
 
 
 def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
     """Return who the row is about, followed by `verb` in the right number."""
-    plural_verb = verb.removesuffix("s")
+    plural_verb = "match" if verb == "matches" else verb.removesuffix("s")
     if shortage.runs_in_turn and row.placed and row.needed == 1:
         return (f"to run one more Pod, it {verb}",)
     if shortage.runs_in_turn:
@@ -152,7 +164,7 @@ def _oversized_text(row: ShortageRow, where: str) -> str:
         return f"{asked} {row.resource}{per_pod}, and the largest {node} has only {largest}{usable}"
     asked, left = format_amount_pair(row.resource, request, row.largest_after_daemons)
     wanted = f"{amount_with_name(asked, row.resource)}{per_pod}"
-    return f"{wanted}, and the largest {node} has only {left} beside its DaemonSets"
+    return f"{wanted}, and the largest {node} has only {left} left after its DaemonSets"
 
 
 def _need_text(row: ShortageRow, horizon: Horizon) -> str:
@@ -160,19 +172,23 @@ def _need_text(row: ShortageRow, horizon: Horizon) -> str:
     selector = f" ({row.selector})" if row.selector else ""
     if row.unit is Unit.AMOUNT:
         needed, _ = format_amount_pair(row.resource, row.needed, row.room[horizon])
-        return f"{needed} {row.resource} in all{selector}"
+        return f"{needed} {row.resource} in total{selector}"
     requests = _requests_text(row)
     if horizon is Horizon.IF_EMPTY:
         total = row.needed + row.placed
         if row.unit is Unit.NODES:
             return f"{by_count(total, 'a node', f'{total} nodes')}{_with_needed_traits(row)}"
-        return f"room for {count_noun(total, 'Pod')} of {requests}{selector}"
+        return f"capacity for {_pods_with(total, 'Pod', requests)}{selector}"
     more = "more " if row.placed else ""
     if row.needed == 1 and not row.beside:
         return f"{'1 more node' if row.placed else 'a node'} with {requests} free{selector}"
     if row.unit is Unit.NODES:
         return f"{count_noun(row.needed, f'{more}node')} with {requests} free{selector}"
-    return f"room for {count_noun(row.needed, f'{more}Pod')} of {requests}{selector}"
+    return f"capacity for {_pods_with(row.needed, f'{more}Pod', requests)}{selector}"
+
+
+def _pods_with(count: int, noun: str, requests: str) -> str:
+    return f"{count_noun(count, noun)} with {requests}{by_count(count, '', ' each')}"
 
 
 def _with_needed_traits(row: ShortageRow) -> str:
@@ -183,77 +199,127 @@ def _with_needed_traits(row: ShortageRow) -> str:
 
 
 def _room_text(row: ShortageRow, horizon: Horizon) -> str:
-    room = row.room[horizon]
-    counts_nodes = row.unit is Unit.NODES or (row.unit is Unit.PODS and row.needed == 1)
-    if horizon is Horizon.IF_EMPTY:
-        room += row.placed
-        if not row.usable:
-            return f"and {_none_usable_text(row)}"
-        if row.unit is Unit.NODES and not row.beside:
-            if (total := _count_nodes_as_needed(row)) > room:
-                return f"and can use only {room} of the {total}"
-            return f"and there {by_count(room, 'is', 'are')} only {room}"
-    elif counts_nodes and not row.beside:
-        nodes = f"{room or 'none'}{_usable_text(row)}"
-        if horizon is Horizon.AT_BEST:
-            later = at_best_suffix(room, has_endless_jobs=row.has_endless_jobs)
-            return f"and {'only ' if room else ''}{nodes} will have that{later}"
-        return f"{nodes} {by_count(room or 1, 'has', 'have')} that"
-    if row.unit is Unit.PODS and not room:
-        return f"and none fits{_conditions_text(row, horizon)}"
-    is_about_some_groups = sum(part.group is not None for part in row.parts) > 1 and not row.is_whole_job
-    nodes = "the usable nodes" if is_about_some_groups or _usable_text(row) else "its nodes"
-    return f"and {nodes} have {_domain_room_text(row, horizon)}"
+    """Return what there is for the need, such as `only 1 is available`."""
+    room = _room_of(row, horizon)
+    if horizon is Horizon.IF_EMPTY and not row.usable:
+        return _none_usable_text(row)
+    if horizon is Horizon.IF_EMPTY and row.unit is Unit.NODES and not row.beside:
+        total = _count_nodes_as_needed(row)
+        if total > room:
+            return f"can use only {room} of the {total}"
+        return f"there {by_count(room, 'is', 'are')} only {room}"
+    if _counts_free_nodes(row, horizon):
+        return _free_nodes_text(row, horizon)
+    conditions = _conditions_text(row, horizon)
+    if row.unit is Unit.AMOUNT:
+        return f"the eligible nodes have {_amount_left_text(row, horizon)}{conditions}"
+    if horizon is Horizon.NOW:
+        return f"{_only(room)} {by_count(room or 1, 'fits', 'fit')}{conditions}"
+    return f"{_only(room)} will fit{conditions}"
 
 
-def _usable_text(row: ShortageRow) -> str:
-    """Limit a count of nodes to the usable nodes, if other nodes may have as much free."""
-    return " that it can use" if row.unusable_count or row.reserved else ""
+def _room_of(row: ShortageRow, horizon: Horizon) -> int:
+    """Return the room as a reader counts it. That of empty nodes includes the job's own running Pods."""
+    return row.room[horizon] + (row.placed if horizon is Horizon.IF_EMPTY else 0)
+
+
+def _only(count: int) -> str:
+    return f"only {count}" if count else "none"
+
+
+def _counts_free_nodes(row: ShortageRow, horizon: Horizon) -> bool:
+    needs_whole_nodes = row.unit is Unit.NODES or (row.unit is Unit.PODS and row.needed == 1)
+    return needs_whole_nodes and horizon is not Horizon.IF_EMPTY and not row.beside
+
+
+def _free_nodes_text(row: ShortageRow, horizon: Horizon) -> str:
+    room, is_now = row.room[horizon], horizon is Horizon.NOW
+    later = "" if is_now else at_best_suffix(room, has_endless_jobs=row.has_endless_jobs)
+    if _names_most_free(row, horizon):
+        most, _ = format_amount_pair(row.resource, row.nearest_free, row.requests[row.resource])
+        return f"no eligible node {'has' if is_now else 'will have'} more than {most}{later}"
+    verb = by_count(room or 1, "is", "are") if is_now else "will be"
+    return f"{_only(room)} {verb} available{later}"
+
+
+def _names_most_free(row: ShortageRow, horizon: Horizon) -> bool:
+    """Return True if `nearest_free` alone explains the row. It leaves out nodes that lack other GPUs."""
+    has_one_need = len(row.requests) == 1 and set(row.gpus) <= {row.resource}
+    is_only_obstacle = has_one_need and not (row.room[horizon] or row.reserved)
+    return is_only_obstacle and bool(row.nearest) and _counts_free_nodes(row, horizon)
 
 
 def _none_usable_text(row: ShortageRow) -> str:
     count = _count_nodes_as_needed(row)
     if not count:
-        return "there is none"
+        return "there is no such node"
     if row.unit is Unit.NODES:
         return by_count(count, "cannot use the only one", f"can use none of the {count}")
     return by_count(count, "cannot use the only suitable node", f"can use none of the {count} suitable nodes")
 
 
+def _because_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return ` because n1 is cordoned` if unusable nodes are what the job lacks; otherwise nothing."""
+    named = _deciding_obstacles(row, horizon)
+    if not named:
+        return ""
+    more = ", among other causes" if len(named) < len(_obstacles_of_need(row)) else ""
+    return f" because {' and '.join(map(describe_nodes, named))}{more}"
+
+
+def _deciding_obstacles(row: ShortageRow, horizon: Horizon) -> Sequence[NodesWithTrait]:
+    """Return the unusable nodes that the row's sentence names, if the job would have enough with all."""
+    is_oversized = row.requests[row.resource] > row.largest_after_daemons
+    if horizon is not Horizon.IF_EMPTY or is_oversized or row.unmet_labels:
+        return ()
+    would_be_enough = row.unit is Unit.NODES and _count_nodes_as_needed(row) >= row.needed + row.placed
+    if row.usable and (row.beside or not would_be_enough):
+        return ()
+    largest = sorted(_obstacles_of_need(row), key=lambda nodes: -len(nodes.names))[:2]
+    is_short = sum(len(describe_nodes(nodes)) for nodes in largest) <= _MAX_CHARS_OF_OBSTACLES
+    return largest if is_short else largest[:1]
+
+
+def _obstacles_of_need(row: ShortageRow) -> tuple[NodesWithTrait, ...]:
+    """Return the unusable nodes that match the words of the need: its selector, or else its requests."""
+    return (*row.closed, *row.too_small) if row.selector or is_host_port(row.resource) else row.closed
+
+
 def _count_nodes_as_needed(row: ShortageRow) -> int:
-    """Count the nodes that match the words of the need: its selector, or else its requests."""
-    if row.selector or is_host_port(row.resource):
-        return len(row.usable) + row.unusable_count
-    return len(row.usable) + sum(len(nodes.names) for nodes in row.closed)
+    return len(row.usable) + sum(len(nodes.names) for nodes in _obstacles_of_need(row))
 
 
 def _domain_room_text(row: ShortageRow, horizon: Horizon) -> str:
-    """Return the room as the object of `has`: `2`, `room for 5` or `16 free`."""
-    room = row.room[horizon]
-    if horizon is Horizon.IF_EMPTY:
-        room += row.placed
+    """Return what follows the name of a domain: `has only 2`, `fits only 5` or `has only 16 free`."""
+    room = _room_of(row, horizon)
     if row.unit is Unit.AMOUNT:
-        _, amount = format_amount_pair(row.resource, row.needed, room)
-        text = f"only {amount}" if horizon is Horizon.IF_EMPTY else f"{amount} free"
+        text = f"has {_amount_left_text(row, horizon)}"
     elif row.unit is Unit.PODS or row.beside:
-        text = f"room for {room}" if room else "no room left"
+        text = f"fits {_only(room)}"
     else:
-        text = f"{room or 'none'}{_usable_text(row)}"
+        text = f"has {_only(room)}{' that it can use' if row.unusable_count or row.reserved else ''}"
     return text + _conditions_text(row, horizon)
+
+
+def _amount_left_text(row: ShortageRow, horizon: Horizon) -> str:
+    room = _room_of(row, horizon)
+    _, amount = format_amount_pair(row.resource, row.needed, room)
+    text = f"only {amount}" if room else "none"
+    return text if horizon is Horizon.IF_EMPTY else f"{text} free"
 
 
 def _conditions_text(row: ShortageRow, horizon: Horizon) -> str:
     """Return beside which Pods, and when, the room is counted."""
     text = ""
     if row.beside:
-        text += f" beside {_part_names(row.beside) or 'its other Pods'}"
+        text += f" next to {_part_names(row.beside) or 'its other Pods'}"
     elif row.has_other_own_pods and horizon is not Horizon.NOW:
         is_in_tree = any(part.group for part in row.parts)
-        text += " beside the running Pods of its tree" if is_in_tree else " beside its running Pods"
+        text += " next to the running Pods of its tree" if is_in_tree else " next to its running Pods"
     if horizon is Horizon.AT_BEST:
         text += at_best_suffix(row.room[horizon], has_endless_jobs=row.has_endless_jobs)
     if horizon is Horizon.IF_EMPTY and row.unit is Unit.PODS:
-        text += ", even without other jobs"
+        text += ", even on empty nodes"
     return text
 
 
@@ -270,16 +336,16 @@ def _describe_missing_domain(shortage: NodeShortage, topology: Topology) -> Phra
 def _describe_ruled_out_domain(shortage: NodeShortage) -> Phrase:
     topology, *inner = shortage.topology
     row = shortage.rows[0]
-    verdict = "does not fit now either" if shortage.horizon is Horizon.NOW and row.usable else "is ruled out"
-    opening = f"{topology.noun} {topology.domain} {verdict}: "
+    verdict = "does not work now either" if shortage.horizon is Horizon.NOW and row.usable else "is ruled out"
+    opening = f"{topology.noun} {topology.domain} {verdict}, because "
     if inner:
-        return (opening, "there, ", *describe_shortage(shortage))
+        return (opening, "there ", *describe_shortage(shortage))
     if row.usable:
         room = _domain_room_text(row, shortage.horizon)
-        lack = f" {_need_text(row, shortage.horizon)}, and {topology.domain} has {room}"
+        lack = f" {_need_text(row, shortage.horizon)}, and {topology.domain} {room}"
     else:
         unusable = [*map(describe_nodes, (*row.closed, *row.too_small))]
-        obstacle = "; ".join(unusable[:MAX_TRAITS]) or f"{topology.domain} has none"
+        obstacle = " and ".join(unusable[:MAX_TRAITS]) or f"{topology.domain} has none"
         lack = f" nodes with {row.selector or _requests_text(row)}, and {obstacle}"
     return (opening, *_subject(shortage, row, "needs"), lack)
 
@@ -304,11 +370,11 @@ def _describe_replicas(shortage: NodeShortage, topology: Topology, replicas: Rep
     if replicas.need_own_domains:
         in_each = _need_text(shortage.rows[0], shortage.horizon)
         need = f"{needed} {plural(topology.noun)} that each have {in_each}"
-        return f"it needs {need}, {fitting or 'none'} {by_count(fitting or 1, 'has', 'have')} that{later}"
+        return f"it needs {need}, and {_only(fitting)} {by_count(fitting or 1, 'does', 'do')}{later}"
     if shortage.horizon is Horizon.IF_EMPTY:
         later = ", even on empty nodes"
-    room = f"there is room for {fitting or 'none'}{later}"
-    return f"it needs room for {needed} groups, each within one {topology.noun}, and {room}"
+    fit = f"{_only(fitting)} {by_count(fitting or 1, 'fits', 'fit')}{later}"
+    return f"it needs capacity for {needed} groups, each within one {topology.noun}, and {fit}"
 
 
 def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Phrase]:
@@ -320,15 +386,15 @@ def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Ph
         yield (f"members already run in {domain}, so the others must run there, too",)
     elif topology is not innermost:
         who = topology.group.group or topology.group.name or "it"
-        yield (who, f" must be in one {topology.noun}; these figures are for the best, {topology.domain}")
+        yield (who, f" must be in one {topology.noun}, and the best one is {topology.domain}")
     if topology.replicas is not None:
         yield from _replica_details(shortage, topology, topology.replicas)
     if topology.passed_over:
         has = by_count(len(topology.passed_over), "has", "have")
         if shortage.horizon is Horizon.NOW:
-            room = "more room now, but too little even when jobs end"
+            room = "more free capacity now, but will not have enough even when the running jobs finish"
         else:
-            room = "more room, but would be too small even without other jobs and services"
+            room = "more free capacity, but would be too small even with nothing else running"
         yield (f"{first_few(topology.passed_over)} {has} {room}",)
     if topology.unlabelled:
         yield (
@@ -344,12 +410,12 @@ def _replica_details(shortage: NodeShortage, topology: Topology, replicas: Repli
         yield (f"{_part_names(replicas.groups)} each need at least {_need_text(row, shortage.horizon)}",)
     room = _domain_room_text(row, shortage.horizon)
     if not replicas.fitting:
-        yield (f"the best {topology.noun}, {topology.domain}, has {room}",)
+        yield (f"the best {topology.noun}, {topology.domain}, {room}",)
         return
     count = len(replicas.fitting)
     fit = f"{count_noun(count, 'group')} {by_count(count, 'fits', 'fit')}"
-    nearest = f"for the next group, the best {topology.noun}, {topology.domain}, has {room}"
-    yield (f"{fit} in {first_few(dict.fromkeys(replicas.fitting))}; {nearest}",)
+    yield (f"{fit} in {first_few(dict.fromkeys(replicas.fitting))}",)
+    yield (f"for the next group, the best {topology.noun}, {topology.domain}, {room}",)
 
 
 def _other_domain_text(shortage: NodeShortage) -> str:
@@ -379,17 +445,16 @@ def _pod_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
 
 
 def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
-    if row.unmet_labels:
-        yield (row.unmet_labels,)
+    yield from ((each,) for each in row.unmet_labels[1:])
     if not (row.usable or row.closed) and row.requests[row.resource] > row.largest_after_daemons:
         return
     total = len(row.usable) + row.unusable_count
     if shortage.horizon is Horizon.IF_EMPTY:
         if row.usable and row.unit is not Unit.NODES:
-            verb = by_count(sum(row.parts.values()) + row.placed, "does", "do")
-            usable = by_count(len(row.usable), "the only node", f"the {len(row.usable)} nodes")
-            names = first_few(compress_names(row.usable))
-            yield (f"{_pods_text(row)} {verb} not fit on {usable} that it can use: {names}",)
+            usable = by_count(
+                len(row.usable), "only eligible node is", f"{len(row.usable)} eligible nodes are"
+            )
+            yield (f"the {usable} {first_few(compress_names(row.usable))}",)
     elif total > 1 and row.in_use:
         verbs = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
         kind = f" that {_selecting_group(row)} selects" if row.selector else _with_gpus(row)
@@ -397,11 +462,13 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
         unusable = f", and {row.unusable_count} more cannot be used" if row.unusable_count else ""
         share = _share_text(row.in_use, total)
         yield (f"{share} {nodes} {by_count(row.in_use, *verbs)} in use{unusable}",)
-    yield from _unusable_node_details(row)
+    has_replicas = any(each.replicas for each in shortage.topology[-1:])
+    yield from _unusable_node_details(row, () if has_replicas else _deciding_obstacles(row, shortage.horizon))
     if row.reserved:
         whom = describe_nominated_pods(shortage.nominated, shortage.daemon_pods) or ("another job",)
         yield (describe_nodes(NodesWithTrait(row.reserved, "has", "capacity reserved for ")), *whom)
-    if row.nearest:
+    is_in_one_domain = any(not each.is_pinned for each in shortage.topology[-1:])
+    if row.nearest and (is_in_one_domain or not _names_most_free(row, shortage.horizon)):
         free, _ = format_amount_pair(row.resource, row.nearest_free, row.requests[row.resource])
         limit = "only" if shortage.horizon is Horizon.NOW else "at best"
         each = " each" if len(row.nearest) > 1 else ""
@@ -420,8 +487,9 @@ def _share_text(count: int, total: int) -> str:
     return "both" if total == 2 else f"all {total}"
 
 
-def _unusable_node_details(row: ShortageRow) -> Iterator[Phrase]:
-    traits = (*row.closed, *row.too_small)
+def _unusable_node_details(row: ShortageRow, named: Sequence[NodesWithTrait] = ()) -> Iterator[Phrase]:
+    """Yield why nodes cannot be used, except for those that the row's sentence has `named`."""
+    traits = [nodes for nodes in (*row.closed, *row.too_small) if nodes not in named]
     for nodes in traits[:MAX_TRAITS]:
         yield (describe_nodes(nodes),)
     if others := sorted(name for nodes in traits[MAX_TRAITS:] for name in nodes.names):
@@ -436,7 +504,7 @@ def _holder_details(holders: Sequence[Holder]) -> Iterator[Phrase]:
         what = "Pod slots" if resource == PODS else resource
         verb = "are" if resource == PODS or is_devices(resource) else "is"
         named = [*map(_describe_holder, alike[:MAX_SHOWN]), *[()] * (len(alike) - MAX_SHOWN)]
-        lasting = by_count(len(alike), ", which does not end", ", which do not end") if is_service else ""
+        lasting = f", which {runs_until_deleted(len(alike))}" if is_service else ""
         yield (f"{what} {verb} used by ", *join_first_few(named), lasting)
 
 
@@ -484,7 +552,7 @@ def _join_names(names: Sequence[str]) -> str:
 
 def describe_nominated_pods(preemptors: Sequence[Ref], daemon_pods: Sequence[Ref]) -> Phrase:
     """Name the Pods for which capacity is reserved. The phrase is empty if there are none."""
-    by_nomination = (RefList(tuple(preemptors)), ", by nomination") if preemptors else ()
+    by_nomination = (RefList(tuple(preemptors)), " after a preemption") if preemptors else ()
     if not daemon_pods:
         return by_nomination
     verbs = by_count(len(daemon_pods), "is pending and belongs", "are pending and belong")

@@ -75,7 +75,7 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     status: Effect
     """What the finding means for the job."""
     text: str
-    """`standing` and `clauses` in one line."""
+    """`standing`, `clauses` and `overtaking` in one line."""
     summary: str
     """The cause in one sentence, which names the object, field or quantity that has to change."""
     clauses: tuple[str, ...]
@@ -93,7 +93,9 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     shortage: ShownShortage | msgspec.UnsetType = msgspec.UNSET
     """The figures of a lack of room or quota. Left out if no count explains the cause."""
     standing: str | msgspec.UnsetType = msgspec.UNSET
-    """How the job stands among the others, such as `waits its turn, behind 3 jobs`. Only in the headline."""
+    """How the job stands among the others, such as `is waiting behind 3 jobs`. Only in the headline."""
+    overtaking: str | msgspec.UnsetType = msgspec.UNSET
+    """How many later jobs started before this one, as a sentence. Left out if none did."""
     level: int = 1
     """2 for a cause that passes by itself while another cause lasts. The default answer leaves it out."""
 
@@ -169,6 +171,7 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
         topic=finding.topic or msgspec.UNSET,
         shortage=msgspec.UNSET if finding.shortage is None else _render_shortage(finding.shortage),
         standing=finding.standing or msgspec.UNSET,
+        overtaking=finding.overtaking or msgspec.UNSET,
         level=2 if finding.is_detail else 1,
     )
 

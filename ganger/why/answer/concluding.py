@@ -1,7 +1,6 @@
 """Draws the Conclusions from a Case and from what its checks have found."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from msgspec import UNSET
 
@@ -12,7 +11,7 @@ from ganger.explaining.analysis import Analysis
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.interpreting.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
-from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.interpreting.quota.answers import Admission
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, VerdictComparison
 from ganger.why.answer.outlook import lasting_cause_first, with_figures_of_headlines
@@ -30,10 +29,6 @@ from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
 from ganger.why.outlook.prospect import Prospect, prospect_of
 from ganger.why.remedies.proving import RemedyResults
-
-_NO_ROOM: Final = "there is no room for it: "
-_PREFIX_BY_EFFECT: Final = {Effect.CLEARED: "there is room for it: ", Effect.UNKNOWN: "cannot tell: "}
-"""Prefixes that put the status into words, since the field `finding` has no status beside it."""
 
 
 def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
@@ -141,9 +136,5 @@ def _compare_with_cluster_verdict(
     if unit.scheduling_state is SchedulingState.NOT_ADMITTED and not (agrees or over or is_quota_judged):
         not_judged.append(QUOTA)
     main = over or doubt or next(iter(placing), findings[0])
-    needs_lead = main.code == Code.SCHEDULING_ROOM or main.status is Effect.UNKNOWN
-    finds = (
-        _PREFIX_BY_EFFECT.get(main.status, _NO_ROOM) if needs_lead else "",
-        *join_phrases(main.facts, "; "),
-    )
+    finds = join_phrases(main.facts, "; ")
     return VerdictComparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)

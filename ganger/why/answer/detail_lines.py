@@ -22,13 +22,13 @@ from ganger.interpreting.describing.figures import (
 from ganger.why.answer.explanation import Explanation
 
 LEAN: Final = "with siblings: lean (each group gets its minimum before any group gets more)"
-MISSED: Final = "a placement exists; the scheduler places Pods one by one and does not find it:"
+MISSED: Final = "this placement exists, but the scheduler misses it because it places Pods one by one:"
 HIDDEN_JOB: Final = "a job in another namespace"
 
 
 def describe_infeasibility(answer: Explanation) -> str:
     """Return the sentence on why no placement exists; empty without a proof."""
-    until = " until its victims have ended" if answer.waits_for_victims else ""
+    until = " until the preempted Pods are gone" if answer.waits_for_victims else ""
     return f"no placement exists{until}: {answer.proof_by}" if answer.proof_by else ""
 
 
@@ -50,7 +50,7 @@ def queue_position_text(line: QueuePlace) -> str:
 
 def describe_attempt_log_position(attempt: Attempt) -> str:
     is_repeated = attempt.findings_position != attempt.position
-    same = f", same result as at position {attempt.findings_position}" if is_repeated else ""
+    same = f", with the same result as at position {attempt.findings_position}" if is_repeated else ""
     return f"based on position {attempt.snapshot_position}, {attempt.scheduler}{same}"
 
 
@@ -82,7 +82,7 @@ def format_filter_verdict(rulings: Sequence[Ruling]) -> str:
 
 
 def describe_victim_fate(unit: EvictedUnit) -> str:
-    return f"{unit.fate}, would violate a budget" if unit.breaks_budget else unit.fate
+    return f"{unit.fate}, would violate a PodDisruptionBudget" if unit.breaks_budget else unit.fate
 
 
 def deleted_node_suffix(place: OnNode) -> str:

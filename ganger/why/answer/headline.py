@@ -1,7 +1,7 @@
 """The one headline and the one list of remedies, which the terminal, the page and the agent show."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -30,7 +30,11 @@ _SIDE_REMARKS: Final = re.compile(
     r"(?<=\.) no new claims to deallocate.*|(?:(?<=\.)|, pod group) preemption: .*"
 )
 
-_STANDING_VERB: Final = re.compile(r"^(?:waits its turn|waits|does not run)")
+_WAITING_VERDICTS: Final = (VerdictKind.UNSCHEDULABLE, VerdictKind.GATED, VerdictKind.PENDING)
+"""The verdicts that add nothing to `is waiting` or `cannot start`."""
+
+_CONDITIONS_OF_WAITING: Final = ("Available=False", "PodsReady=False")
+_CONDITIONS_OF_FAILURE: Final = ("Failed=True", "FailureTarget=True")
 
 _MAX_OFFERED_REMEDIES: Final = 4
 
@@ -39,7 +43,7 @@ _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 
 
 class Headline(NamedTuple):
-    """The parts of an answer's first line, such as `Job ml/train has not started: its 4 Pods do not fit`.
+    """The parts of an answer's first line, such as `Job ml/train cannot start: Secret hub does not exist`.
 
     `summary` and `clauses` come from the main finding, if any. `status` is None if no start is in question.
     """
@@ -67,13 +71,9 @@ def headline_of(answer: Brief) -> Headline:
     state = _describe_object_state(answer) if job is None else describe_job_state(answer)
     if findings:
         main = findings[0]
-        if main.summary.startswith(f"it {state}") and job is not None:
-            return Headline(
-                name, main.summary.removeprefix("it "), "", _headline_clauses(answer, main), main.status
-            )
-        summary = "" if main.summary == f"it {state}" else main.summary
         if answer.verdict is not VerdictKind.DELETED:
             state = _state_with_outlook(answer, main, state)
+        summary = "" if main.summary == f"it {state}" else main.summary
         return Headline(name, state, summary, _headline_clauses(answer, main), main.status)
     if waits_or_may_not_run(answer):  # as from an older server
         return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS)
@@ -85,23 +85,19 @@ def headline_of(answer: Brief) -> Headline:
 def _state_with_outlook(answer: Brief, main: ShownFinding, state: str) -> str:
     """Return the words after the name that say whether to wait, and which stop the wait follows."""
     is_stuck = answer.outlook is Outlook.STUCK and main.is_blocking
-    standing = main.standing or ""
     if answer.stop_summary and (stop := answer.stop_summary.waits_after):
-        outlook = "cannot start again" if is_stuck else f"waits again{_STANDING_VERB.sub('', standing)}"
-        return f"{stop}, and {outlook}" if answer.job else f"{state}; it {stop}, and {outlook}"
-    if is_stuck and answer.job is None and answer.placed:
+        return f"{stop}, and {'cannot start again' if is_stuck else main.standing or 'is waiting again'}"
+    outlook = main.standing or ("cannot start" if is_stuck else "")
+    if not outlook or (is_stuck and answer.job is None and answer.placed):
         return state
-    outlook = standing or ("cannot start" if is_stuck else "")
-    if not outlook:
-        return state
-    return outlook if answer.job else f"{state}, and {outlook}"
+    return outlook if answer.job or answer.verdict in _WAITING_VERDICTS else f"{state}, and {outlook}"
 
 
 def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
     """Return the facts to show below the headline. While victims end, the note says until when."""
-    if isinstance(answer, Explanation) and answer.waits_for_victims and answer.note not in main.clauses:
-        return (*main.further_clauses, answer.note)
-    return main.further_clauses
+    awaits_victims = isinstance(answer, Explanation) and answer.waits_for_victims
+    note = answer.note if awaits_victims and answer.note not in main.clauses else ""
+    return tuple(filter(None, (*main.further_clauses, note, main.overtaking or "")))
 
 
 def findings_to_show(answer: Brief) -> tuple[ShownFinding, ...]:
@@ -123,6 +119,17 @@ def secondary_findings(answer: Brief) -> list[tuple[str, ShownFinding]]:
     return [(_LABELS[each.status], each) for each in findings_to_show(answer)[1:] if not each.repeats]
 
 
+def could_change_answer(finding: ShownFinding, answer: Brief) -> bool:
+    """Return False for unread kinds that cannot lift the known cause of a job that cannot start.
+
+    A cause at the controller's stage can be the symptom of any later stage, so there all kinds matter.
+    """
+    if not finding.is_about_unread or answer.outlook is not Outlook.STUCK:
+        return True
+    main = answer.findings[0]
+    return main.status is not Effect.BLOCKS or main.stage in (Stage.CONTROLLER, finding.stage)
+
+
 def _label_for_started_job_finding(finding: ShownFinding) -> str:
     if finding.topic is not Topic.NOTE:
         return "Ended"
@@ -134,7 +141,7 @@ def _fallback_reason_text(answer: Brief) -> str:
         return answer.note or answer.summary
     if answer.cause is not None and not answer.waits_for_victims:
         return answer.cause.text
-    return answer.finding or answer.note or answer.summary or "ganger finds no cause"
+    return answer.finding or answer.note or answer.summary or "ganger found no cause"
 
 
 def waits_or_may_not_run(answer: Brief) -> bool:
@@ -163,7 +170,7 @@ def describe_job_state(answer: Brief) -> str:
     has_ended_parts = any(each.has(Trait.SUGGESTS_A_RUN) for each in answer.findings)
     may_have_run = answer.stop_summary or answer.was_interrupted or has_ended_parts
     if may_have_run and not answer.started:
-        return "may not be running" if answer.started is None else "does not run"
+        return "may not be running" if answer.started is None else "is not running"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
 
 
@@ -173,16 +180,16 @@ def _says_job_has_failed(finding: ShownFinding) -> bool:
 
 
 def _describe_object_state(answer: Brief) -> str:
-    """Return the words after the name of a Pod or group, such as `is Scheduled, but does not run`."""
+    """Return the words after the name of a Pod or group, such as `is Scheduled, but not running`."""
     state = f"is {answer.verdict.value}"
     if answer.verdict is VerdictKind.DELETED and findings_to_show(answer):
         return f"{state}, and could not start"
     if any(each.code == Code.CONTROLLER_PODS_FAILED for each in answer.findings):
-        return "does not run"
+        return "is not running"
     is_on_node = any(each.stage is Stage.STARTUP or each.topic is Topic.NO_CAUSE for each in answer.findings)
     if not answer.placed or answer.started or not is_on_node:
         return state
-    return state + ("; cannot tell whether it runs" if answer.started is None else ", but does not run")
+    return state + (", but may not be running" if answer.started is None else ", but not running")
 
 
 def note_not_yet_shown(answer: Brief) -> str:
@@ -239,39 +246,37 @@ def describe_remedy_test_result(change: HelpfulChange) -> str:
     """
     if change.is_not_enough:
         return f"not enough: {change.remains}"
-    result = "tested alone" if change.caveat else "tested"
+    result = "tested without other waiting jobs" if change.caveat else "tested"
     if not change.proved:
-        result = "tested; then it waits" if change.then_waits else "not tested"
+        result = "tested, but it must then wait" if change.then_waits else "not tested"
     if change.is_wait_for_jobs and (result != "tested" or change.open_ended is True):
         result = ""
     return "; ".join(filter(None, (result, change.others)))
 
 
 def rival_jobs_caveat(changes: Iterable[HelpfulChange]) -> str:
-    """Return the warning that other waiting jobs may take the room that a remedy frees; empty if none."""
+    """Return the warning that other waiting jobs may take what a remedy frees, unless the wait says so."""
     warned = [each for each in changes if each.caveat]
     first = next((each for each in warned if not each.is_wait_for_jobs), None)
-    if first is None or not first.proved:
-        return "" if first is None else first.caveat
     is_said = any(each.is_wait_for_jobs for each in warned)
-    return f"tested alone: {'as if no other job waited' if is_said else first.caveat}"
+    return "" if first is None or (is_said and first.proved) else first.caveat
 
 
 def no_remedy_message(answer: Explanation) -> str:
     if isinstance(answer.plugin_error, str):
-        return f"not known: {answer.plugin_error}"
+        return f"ganger cannot tell, because {answer.plugin_error}"
     if answer.would_help:
-        return "nothing was found but to stop other jobs, whose room a waiting job can take first"
+        return "ganger found only remedies that stop other jobs, and another waiting job may take their place"
     if answer.would_help_cut_off:
-        return "nothing was found within the limit of the search"
+        return "ganger found no remedy before the search reached its limit"
     if answer.findings and answer.findings[0].status is Effect.WAITS:
-        return "nothing was found; time alone may be enough"
-    return "nothing was found"
+        return "ganger found no remedy, but waiting may be enough"
+    return "ganger found no remedy"
 
 
 def untried_remedies_text(answer: Explanation) -> str:
-    """Return `not tried: …` for the remedies skipped at the search limit; empty if all were tried."""
-    return f"not tried: {', '.join(names)}" if (names := answer.would_help_not_tried) else ""
+    """Return `not tested: …` for the remedies skipped at the search limit; empty if there are none."""
+    return f"not tested: {', '.join(names)}" if (names := answer.would_help_not_tried) else ""
 
 
 def agreement_text_by_quote(answer: Explanation) -> dict[ShownQuote, str]:
@@ -301,7 +306,8 @@ def warnings_not_yet_shown(
     """Return the newest warning per reason whose text is not shown yet, labelled like `Pod a and 2 more`.
 
     Text counts as shown if it is in `quotes`, in `message`, or in an eviction that a finding quotes.
-    Warnings that only report a stop are left out. With `is_whole`, they stay, and so does each other message.
+    Warnings that only repeat a stop or the headline are left out.
+    With `is_whole`, they stay, and so does each other message.
     """
     said = (each.said for each in findings_to_show(answer) if each.said)
     quotes = (*quotes, *(each for each in said if is_eviction_event(each.reason, each.message)))
@@ -310,7 +316,8 @@ def warnings_not_yet_shown(
     ]
     by_reason: dict[tuple[str, str], list[ShownWarning]] = {}
     for each in answer.warnings or ():
-        if is_whole or not any(_reports_stop(each, stop) for stop in answer.stops):
+        is_of_stop = any(_reports_stop(each, stop) for stop in answer.stops)
+        if is_whole or not (is_of_stop or _repeats_headline(each, answer, quotes)):
             by_reason.setdefault((each.title, each.message if is_whole else ""), []).append(each)
     warnings = []
     for same in by_reason.values():
@@ -323,6 +330,18 @@ def warnings_not_yet_shown(
             warnings.append((f"{first.kind} {first.name}" + (f" and {more} more" if more else ""), newest))
             shown_texts.append(text or newest.reason)
     return warnings
+
+
+def _repeats_headline(warning: ShownWarning, answer: Brief, quotes: Sequence[ShownQuote]) -> bool:
+    """Return True if a warning only says that the job waits or has failed, and the headline says why."""
+    main = next(iter(findings_to_show(answer)), None)
+    if main is None or not main.is_blocking or main.topic is Topic.NO_CAUSE:
+        return False
+    if warning.condition in _CONDITIONS_OF_FAILURE:
+        return any(map(_says_job_has_failed, answer.findings))
+    is_quoted_rejection = any((each.by, each.reason) == (warning.by, warning.reason) for each in quotes)
+    is_counted = bool(main.shortage) and main.stage is Stage.SCHEDULING and main.agrees is not False
+    return warning.condition in _CONDITIONS_OF_WAITING or (is_quoted_rejection and is_counted)
 
 
 def _reports_stop(warning: ShownWarning, stop: ShownStop) -> bool:

@@ -14,7 +14,7 @@ from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.findings.repeats import with_repeats
 from ganger.interpreting.findings.shortage import Horizon, NodeShortage
 from ganger.why.answer.shown_stops import was_interrupted
-from ganger.why.answer.turn import WAITS_ITS_TURN, with_turn
+from ganger.why.answer.turn import IS_WAITING, with_turn
 from ganger.why.case.case import Case
 from ganger.why.checks.shortage.demand import demand_of_whole_job
 from ganger.why.checks.shortage.holders import Occupants, with_quota_holders_sorted
@@ -30,6 +30,7 @@ from ganger.why.outlook.prospect import Prospect, findings_left_for_job_alone, p
 from ganger.why.remedies.judging import case_after_other_jobs
 
 _IF_TOGETHER: Final = "if its Pods need each other, "
+_OUTLASTS_RUNNING_JOBS: Final[Phrase] = ("this will not change when the running jobs finish",)
 
 
 def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
@@ -46,7 +47,7 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     if prospect.outlook is Outlook.WAITING:
         main, *others = with_repeats([_with_standing(case, main), *_ending_with_wait(main, others)])
     elif prospect.outlook is Outlook.UNKNOWN:
-        state = "does not run" if case.stops.stops or was_interrupted(case) else "has not started"
+        state = "is not running" if case.stops.stops or was_interrupted(case) else "has not started"
         main = replace(main, standing=f"{state} (ganger cannot tell whether waiting helps)")
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
 
@@ -100,7 +101,10 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
     if not (prospect.is_tested and prospect.outlook is Outlook.STUCK and findings[0].is_blocking):
         return list(findings)
     if prospect.remains is None:
-        return [replace(findings[0], summary=("a job ahead of it cannot start",)), *findings[1:]]
+        main, *others = findings
+        stuck_ahead = ("a job ahead of it cannot start",)
+        kept = () if main.shortage else (main.summary,)
+        return [replace(main, summary=stuck_ahead, members=()).with_first_clauses(kept), *others]
     if findings[0].code == Code.SCHEDULING_HELD_BY_TERMINATING:
         return list(findings)  # those Pods are still on the copy, where their check does not run
     from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
@@ -115,9 +119,9 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
     elif lasting.code == Code.QUEUE_TOPOLOGY and lasting.shortage is not None:
         lasting = _with_lasting_domain(case, findings, lasting)
     elif counterpart is None or _has_other_facts_later(counterpart, prospect.remains):
-        lead = "at best:" if endless else "even after running jobs end:"
-        clauses = ((lead,), *prospect.remains.clauses)
-        lasting = replace(lasting, clauses=clauses, objects=prospect.remains.objects)
+        later = prospect.remains
+        clauses = later.clauses if endless else (*later.clauses, _OUTLASTS_RUNNING_JOBS)
+        lasting = replace(lasting, summary=later.summary, clauses=clauses, objects=later.objects)
     lasting = lasting.with_endless_jobs(endless)
 
     def passes(finding: Finding) -> bool:
@@ -142,7 +146,7 @@ def _has_other_facts_later(today: Finding, later: Finding) -> bool:
         each.kind in (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name) for each in later.objects
     )
     is_of_claims = is_of_claims or later.has(Trait.OF_CLAIMS)
-    return is_of_claims and later.is_contention and not all(each in today.clauses for each in later.clauses)
+    return is_of_claims and later.is_contention and not set(later.facts) <= set(today.facts)
 
 
 def _is_detailed(case: Case) -> bool:
@@ -216,7 +220,7 @@ def _with_lasting_domain(case: Case, findings: Sequence[Finding], today: Finding
 
 def _with_standing(case: Case, main: Finding) -> Finding:
     if not _is_detailed(case):
-        return replace(main, standing=WAITS_ITS_TURN)
+        return replace(main, standing=IS_WAITING)
     waits_for_own_pods = any(each.kind == Fix.WAIT for each in main.remedies)
     is_unreported_plain_job = main.said is None and case.job.pods_need_each_other is None
     if main.code == Code.SCHEDULING_NO_SCALE_UP and (waits_for_own_pods or is_unreported_plain_job):
@@ -226,7 +230,7 @@ def _with_standing(case: Case, main: Finding) -> Finding:
 
 def _remarks_on_outlook(case: Case, findings: Sequence[Finding], prospect: Prospect) -> Iterator[Phrase]:
     if _forgoes_preemption(case, findings[0]):
-        yield ("it may not preempt jobs of lower priority: its preemptionPolicy is Never",)
+        yield ("it cannot preempt jobs of lower priority, because its preemptionPolicy is Never",)
     if prospect.outlook is Outlook.WAITING:
         yield from _caveat_for_plain_job(case, findings)
         return
@@ -234,8 +238,8 @@ def _remarks_on_outlook(case: Case, findings: Sequence[Finding], prospect: Prosp
         yield ("its pod affinity needs ", *join_first_few((job,) for job in required))
     doubt = (prospect.remains or prospect.doubt) if prospect.outlook is Outlook.UNKNOWN else None
     if doubt is not None and all(each.code != doubt.code for each in findings):
-        yield ("once running jobs have ended:",)
-        yield from doubt.facts[:2] or [doubt.summary]
+        yield ("when the running jobs have finished, ", *doubt.summary)
+        yield from doubt.details[:1]
 
 
 def _forgoes_preemption(case: Case, main: Finding) -> bool:
@@ -261,7 +265,7 @@ def _caveat_for_plain_job(case: Case, findings: Sequence[Finding]) -> Iterator[P
     if deadlock := next(NodeDeadlockCheck().run(case, if_needing_each_other=True), None):
         yield (_IF_TOGETHER, *deadlock.summary)
     elif _never_fits_at_once(case, findings):
-        yield (_IF_TOGETHER, f"it cannot start: all {number} never fit at once")
+        yield (_IF_TOGETHER, f"it cannot start, because all {number} will never fit at once")
     elif findings[0].stage is not Stage.QUEUE:
         yield (_IF_TOGETHER, f"all {number} must fit at once")
 

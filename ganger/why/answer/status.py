@@ -139,7 +139,7 @@ def _not_admitted_status(
         summary=(message,),
         notes=(
             (f"{count_noun(running, 'member')} running",) if running else (),
-            *(given_up.clauses if given_up else [(f"it waits for {system.system}",)]),
+            *(given_up.clauses if given_up else [(f"it is waiting for {system.system}",)]),
         ),
         cause=_not_admitted_cause(case, unit, findings),
         hold=Gate(plugin=system.system, text=message),
@@ -170,7 +170,7 @@ def _not_admitted_cause(case: Case, unit: SchedulingUnit, findings: Sequence[Fin
 def _refused_status(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:
     """Return the status of Pods that ganger refuses, with the scheduler's message as the summary."""
     found = status.summary if status.cause is None else status.cause.phrase
-    unsaid = (f"no message of {unit.scheduler} was found. ganger finds: ", *found)
+    unsaid = (f"no message from {unit.scheduler} was found, but ganger finds that ", *found)
     summary = (unit.reported.message,) if unit.reported.message else unsaid
     at = LogMoment(position=unit.state.position, time=status.at.time)  # a dry run is not in the log
     is_withheld = unit.reported.withholds_preemption or unit.preempts_only_in_dry_run
@@ -236,4 +236,4 @@ def _same_name_group_notes(unit: SchedulingUnit) -> Iterator[Phrase]:
     for adapter in ADAPTERS:
         key = suffixed_gang_key(unit.record.key, adapter.system)
         if key in unit.state.groups or key in unit.state.composites:
-            yield (f"{adapter.system} has a group of this name, too: podgroup/{key.rpartition('/')[2]}",)
+            yield (f"{adapter.system} also has a group of this name, podgroup/{key.rpartition('/')[2]}",)

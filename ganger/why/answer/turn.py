@@ -24,7 +24,7 @@ from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for,
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
-WAITS_ITS_TURN: Final = "waits its turn"
+IS_WAITING: Final = "is waiting"
 
 _MAX_EVENTS_OF_WAIT: Final = 10_000
 """The newest events of a wait in Kueue, in which overtakers are looked for."""
@@ -41,7 +41,7 @@ def with_turn(case: Case, main: Finding) -> Finding:
     is_strict = queue is not None and queue.queueing_strategy == "StrictFIFO"
     others = [each for each in main.remedies if each.kind != Fix.WAIT_FOR_JOBS]
     waits = (each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS)
-    wait = next(waits, Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=("wait until running jobs end",)))
+    wait = next(waits, Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=("wait until running jobs finish",)))
     rivals = set(wait.rivals)
     ahead = [each for each in competitors.ahead if is_strict or not wait.proved or each.subject in rivals]
 
@@ -55,36 +55,35 @@ def with_turn(case: Case, main: Finding) -> Finding:
         wait = replace(wait, phrase=phrase, is_open_ended=True)
     elif rivals and (gets_room_in_pieces or has_rivals_in_other_queues):
         later = join_first_few((Ref.parse(each),) for each in wait.rivals)
-        phrase = ("wait: running jobs must end, and ", *later, f" can pass it for the same {contested}")
+        phrase = ("wait until running jobs finish, but ", *later, f" can take the {contested} first")
         wait = replace(wait, phrase=phrase, is_open_ended=True)
     else:
         wait = _with_time_or_rivals(case, wait)
 
     if overtakers := _describe_overtakers(case, main):
         others += filter(None, [_anti_overtaking_remedy(case, main)])
-    standing = _describe_standing(len(ahead), len(competitors.ahead), overtakers, is_strict=is_strict)
-    return replace(main, standing=standing, remedies=(_with_deadline_warning(case, wait), *others))
+    return replace(
+        main,
+        standing=_describe_standing(len(ahead), len(competitors.ahead), is_strict=is_strict),
+        overtaking=overtakers and f"{overtakers} started before it",
+        remedies=(_with_deadline_warning(case, wait), *others),
+    )
 
 
 def _wait_behind_phrase(ahead: Sequence[Ref], contested: str, *, is_strict: bool) -> Phrase:
     names = join_first_few((job,) for job in ahead)
     if is_strict:
-        return (f"wait: it is {ordinal(len(ahead) + 1)} in line, behind ", *names)
-    verbs = by_count(len(ahead), "is ahead of it, and needs", "are ahead of it, and need")
-    return ("wait: ", *names, f" {verbs} the same {contested}")
+        return (f"wait for its turn, as {ordinal(len(ahead) + 1)} in line behind ", *names)
+    verbs = by_count(len(ahead), "is ahead of it and needs", "are ahead of it and need")
+    return ("wait for ", *names, f", which {verbs} the same {contested}")
 
 
-def _describe_standing(ahead: int, earlier: int, overtakers: str, *, is_strict: bool) -> str:
+def _describe_standing(ahead: int, earlier: int, *, is_strict: bool) -> str:
     """Return the words after the job's name. The `earlier` jobs that are not ahead may need later room."""
+    if not ahead:
+        return f"{IS_WAITING} first in line" if is_strict else IS_WAITING
     least = "at least " if ahead < earlier else ""
-    behind = f"behind {least}{count_noun(ahead, 'job')}"
-    if overtakers and ahead:
-        return f"waits {behind}, and {overtakers} overtook it"
-    if overtakers:
-        return f"waits, and {overtakers} overtook it"
-    if ahead:
-        return f"{WAITS_ITS_TURN}, {behind}"
-    return f"{WAITS_ITS_TURN}, first in line" if is_strict else WAITS_ITS_TURN
+    return f"{IS_WAITING} behind {least}{count_noun(ahead, 'job')}"
 
 
 def _with_time_or_rivals(case: Case, wait: Remedy) -> Remedy:
@@ -95,10 +94,10 @@ def _with_time_or_rivals(case: Case, wait: Remedy) -> Remedy:
         within = format_duration_ceil(max(end - case.now, SECOND))
         wait = replace(
             wait,
-            phrase=(*wait.phrase, f"; by the time limits, the room is free within {within}"),
+            phrase=(*wait.phrase, f", which takes at most {within} by the time limits"),
             free_by=end,
         )
-    return replace(wait, phrase=(*wait.phrase, "; but ", *wait.caveat)) if wait.caveat else wait
+    return replace(wait, phrase=(*wait.phrase, ", but ", *wait.caveat)) if wait.caveat else wait
 
 
 def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
@@ -108,8 +107,9 @@ def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
     )
     if end <= case.now or (wait.free_by or end) < end:
         return wait
-    left = f" can fail in {format_duration(end - case.now)}, unless its own deadline is raised"
-    return replace(wait, phrase=(*wait.phrase, "; but ", case.job.parts[0].ref, left))
+    left = f", which runs out in {format_duration(end - case.now)}"
+    warning = (", and raise the deadline of ", case.job.parts[0].ref, left)
+    return replace(wait, phrase=(*wait.phrase, *warning))
 
 
 def wait_history_of_case(case: Case) -> WaitSummary:

@@ -35,7 +35,7 @@ def _format_age(explanation: Explanation, time: str | None) -> str:
 
 
 def describe_wait_time_and_attempts(explanation: Explanation, *, exact: bool = True) -> str:
-    """Return text like `since 2026-01-14T06:43:08Z (9d7h), 85 failed attempts`; empty without a wait."""
+    """Return text like `since 2026-01-14T06:43:08Z (9d7h), 85 rejections`; empty without a wait."""
     if explanation.waiting_for_nodes_since is None or not parse_rfc3339(explanation.at.time):
         return ""
     since = format_time_since(explanation, explanation.waiting_for_nodes_since, exact=exact)
@@ -47,7 +47,7 @@ def describe_wait_time_and_attempts(explanation: Explanation, *, exact: bool = T
 def count_attempts_of_wait(explanation: Explanation) -> tuple[int, str]:
     """Return a number and what it counts. Without a history, only the scheduler's own count is known."""
     if (failed := explanation.failed_attempts) is not UNSET:
-        return failed, by_count(failed, "failed attempt", "failed attempts")
+        return failed, by_count(failed, "rejection", "rejections")
     tried = 0 if explanation.verdict is VerdictKind.GATED else explanation.attempts
     return tried, f"{by_count(tried, 'attempt', 'attempts')} by its scheduler's count"
 
@@ -86,11 +86,11 @@ def describe_retry_triggers(events: tuple[str, ...]) -> str:
             else "members or groups are added, or a minimum is lowered"
         )
     if "ResourceSliceAdded" in events:
-        return "a volume, a device, a claim, a node or a Pod on a node changes, or one of its own objects"
+        return "a volume, a device, a claim, a node, a bound Pod or one of its own objects changes"
     if "ResourceClaimAdded" in events:
         return "its ResourceClaims exist"
     if "PodBound" in events:
-        return "any node or any Pod on a node changes, or one of its own objects"
+        return "a node, a bound Pod or one of its own objects changes"
     if "NodeAdded" in events:
         return "a node is added or changed, a Pod leaves a node, or one of its own objects changes"
     return "one of its own objects changes" if events else ""

@@ -30,8 +30,8 @@ from ganger.why.checks.shortage.demand import GroupDemand, demand_of_pods, deman
 from ganger.why.checks.shortage.record import exceeds_empty_nodes
 
 _FIGURE_IN_TRAIT: Final = re.compile(r"^(only|at most) \S+( \w*B\b)?|^\d+|s?( each)?$")
-_COUNTED_JOBS: Final = re.compile(r"(at least )?\d[\d,]* (later )?jobs?")
-_LABEL_VALUES: Final = re.compile(r" \([^;]*|; label .*")
+_COUNTED_JOBS: Final = re.compile(r"(at least )?\d[\d,]* jobs?")
+_LABEL_VALUES: Final = re.compile(r" \(\d+ nodes? ha.*")
 
 
 class Obstacles(NamedTuple):
@@ -86,6 +86,8 @@ def rank_nodes(findings: Sequence[Finding]) -> dict[str, int]:
 
 def _kinds_in_finding(finding: Finding, concluded: Conclusions) -> Iterator[str]:
     yield _COUNTED_JOBS.sub("jobs", finding.standing)
+    if finding.overtaking:
+        yield "later jobs started before it"
     yield from (f"a {ref.kind}" for ref in refs_in((finding.summary, *finding.clauses)))
     if isinstance(finding.shortage, NodeShortage):
         yield from _kinds_in_node_shortage(finding.shortage)
@@ -122,8 +124,7 @@ def _kinds_in_node_shortage(shortage: NodeShortage) -> Iterator[str]:
 
 def _kinds_in_row(row: ShortageRow) -> Iterator[str]:
     yield from _kinds_of_nodes((*row.closed, *row.too_small)[:MAX_TRAITS])
-    if row.unmet_labels:
-        yield _LABEL_VALUES.sub("", row.unmet_labels)
+    yield from (_LABEL_VALUES.sub("", each) for each in row.unmet_labels)
     if row.reserved:
         yield "a node is reserved"
     if row.nearest:

@@ -118,7 +118,7 @@ def unstarted_jobs_overview(
             *([_unchecked_jobs_note(limit.refused)] if limit.refused else ()),
             *_failed_checks_notes(items),
             *_incompleteness_notes(state, namespace, recorded),
-            *(() if has_pods else (f"{NO_PODS_MESSAGE}. So a job that is not listed may wait, too",)),
+            *(() if has_pods else (f"{NO_PODS_MESSAGE}. So other jobs may be waiting, too",)),
         ),
         has_read_pods=has_pods,
         is_restricted=is_listing_forbidden(state, POD),
@@ -235,7 +235,7 @@ def _failed_checks_notes(jobs: Iterable[UnstartedJob]) -> Iterator[str]:
 
 def _unchecked_jobs_note(jobs: int) -> str:
     verbs = by_count(jobs, "was not checked in time, and is", "were not checked in time, and are")
-    return f"{count_noun(jobs, 'job')} that may wait {verbs} not listed; `ganger why -A` checks all jobs"
+    return f"{count_noun(jobs, 'job')} that may be waiting {verbs} not listed. `ganger why -A` checks all"
 
 
 def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:
@@ -248,14 +248,14 @@ def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str
         yield f"{describe_unreadable(unreadable)}, so the list may be incomplete"
     read = _job_kinds_read(state, namespace, recorded)
     if state.observed is not None and not read:
-        yield "no Job or other kind of job was read, so one that has no Pods is not listed"
+        yield "no Job or other kind of job was read, so a job without Pods is not listed"
     elif refused := [
         reader.declared.kind.resource
         for reader in readers_in(state).values()
         if is_listing_forbidden(state, reader.declared.kind)
         and not any(is_kind_read(state, reader.declared, place) for place in recorded or [namespace or ""])
     ]:
-        yield f"{', '.join(refused)} could not be read, so one that has no Pods is not listed"
+        yield f"{', '.join(refused)} could not be read, so a job without Pods is not listed"
 
 
 def _is_unknown_namespace(state: State, namespace: str) -> bool:
@@ -267,10 +267,7 @@ def _is_unknown_namespace(state: State, namespace: str) -> bool:
 
 def _unread_kinds_note(state: State, namespace: str | None, recorded: set[str] | None) -> str:
     kinds = ", ".join(dict.fromkeys(["Pods", *map(plural, _job_kinds_read(state, namespace, recorded))]))
-    note = (
-        f"ganger looked at {kinds}. It did not look at jobs of other kinds that have no Pod: "
-        "ask `ganger why KIND/NAME`."
-    )
+    note = f"ganger looked at {kinds}. For a job of another kind that has no Pod, ask `ganger why KIND/NAME`."
     cron_jobs = state.read_objects.get(CronJobReader.declared.name, {})
     if any(namespace in (None, key.partition("/")[0]) for key in cron_jobs):
         note += f" {UNTESTED_NEXT_RUNS}"

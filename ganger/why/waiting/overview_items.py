@@ -11,7 +11,7 @@ from ganger.interpreting.describing.figures import LogMoment, ObjectRef
 from ganger.interpreting.findings.finding import Outlook
 from ganger.interpreting.findings.shown import JobCounts, ShownFinding
 
-UNTESTED_NEXT_RUNS: Final = "ganger did not test the next runs of CronJobs: ask `ganger why cronjob/NAME`."
+UNTESTED_NEXT_RUNS: Final = "To test the next run of a CronJob, ask `ganger why cronjob/NAME`."
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -88,8 +88,8 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         """Return the text that the terminal and the page show if there are no `items`."""
         where = "" if self.namespace is None else f" in namespace {self.namespace}"
         if not self.has_read_pods:
-            return f"Cannot tell whether a job{where} waits: no Pod was read."
-        return f"No job{where} {'waits to start' if self.is_complete else 'is known to wait'}."
+            return f"Cannot tell whether a job{where} is waiting, because no Pod was read."
+        return f"No job{where} {'is waiting to start' if self.is_complete else 'is known to be waiting'}."
 
     @property
     def not_looked_at_note(self) -> str:
@@ -122,5 +122,5 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         if all(each.started is None for each in self.items):
             return "may not be running" if may_have_run else "may not have started"
         if may_have_run:
-            return by_count(len(self.items), "does not run", "do not run")
+            return by_count(len(self.items), "is not running", "are not running")
         return by_count(len(self.items), "has not started", "have not started")

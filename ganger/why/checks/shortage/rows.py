@@ -15,8 +15,7 @@ from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
-from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
-from ganger.domain.nodes.plugins.plugin import ClusterFacts
+from ganger.domain.nodes.plugins.node_affinity import describe_missing_labels
 from ganger.domain.objects import Pod
 from ganger.interpreting.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
 from ganger.interpreting.findings.shortage_resources import amount_with_name, is_devices, is_host_port
@@ -186,7 +185,7 @@ class RowMaker:
                 yield nodes
         sources = {
             _ALLOCATABLE: self._capacity.allocatable,
-            "beside DaemonSets": self._capacity.after_daemons,
+            "left after DaemonSets": self._capacity.after_daemons,
         }
         for (remark, amounts_of), (resource, request) in product(sources.items(), self._requests.items()):
             if not left.any():
@@ -259,11 +258,11 @@ class RowMaker:
             else "the labels that it selects"
         )
 
-    def _unmet_labels(self) -> str:
+    def _unmet_labels(self) -> tuple[str, ...]:
         if self._access.selected.any():
-            return ""
-        cluster = ClusterFacts(self._capacity.columns.facts)
-        return "; ".join(NodeAffinityPlugin().explain(self._need.shape, cluster))
+            return ()
+        missing = describe_missing_labels(self._need.shape, self._capacity.columns.facts)
+        return missing or (f"no node matches {self._selector_text()}",)
 
     def _names(self, nodes: Mask) -> tuple[str, ...]:
         return tuple(compress(self._capacity.columns.names, nodes.tolist()))
