@@ -55,17 +55,17 @@ def _with_doubt_about_pods(case: Case, findings: Sequence[Finding]) -> Sequence[
     if not refutable:
         return findings
     if has_unreadable(case.state, POD.name, namespace):
-        reason = "some Pods could not be read, and they may belong to it"
+        reason = "some Pods could not be read"
     elif _has_only_part_of_job(case, refutable):
-        reason = "the file may have only a part of the job"
+        reason = "the file may contain only part of the job"
     else:
         return findings
     doubt = Finding(
         code=Code.CONTROLLER_PODS_NOT_READ,
         status=Effect.UNKNOWN,
         topic=Topic.PODS_NOT_READ,
-        summary=("cannot tell whether all its Pods exist",),
-        clauses=((reason,), (f"`{DUMP_COMMAND}` saves all that is needed",)),
+        summary=(f"ganger cannot tell whether all its Pods exist, because {reason}",),
+        clauses=((f"`{DUMP_COMMAND}` saves everything that ganger needs",),),
         not_judged=(POD.name,),
     )
     return [*(each for each in findings if each not in refutable), doubt]
@@ -109,8 +109,7 @@ def _doubt_if_refutable(finding: Finding, unreadable: Sequence[str]) -> Finding:
     return Finding(
         code=Code.SCHEDULING_NOT_JUDGED if is_scheduling else Code.CONTROLLER_NOT_UNDERSTOOD,
         status=Effect.UNKNOWN,
-        summary=("ganger cannot tell what stops it",),
-        clauses=((describe_unreadable(kinds),),),
+        summary=(f"ganger cannot tell what stops it, because {describe_unreadable(kinds)}",),
         said=finding.said,
         not_judged=tuple(kinds),
         remedies=(

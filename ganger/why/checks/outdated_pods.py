@@ -56,7 +56,7 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
         phrase=(
             "delete ",
             *names,
-            f", which {differ}; {by_count(len(pods), 'it is', 'they are')} created anew",
+            f", which {differ} and will be recreated",
         ),
         edits=()
         if is_placed
@@ -66,7 +66,7 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
         stops_no_work=True,
     )
     if not any(each.reader and each.reader.replaces_deleted_pods for each in owners.values()):
-        step = "; if the Pods differ again, check the webhook of its operator"
+        step = ", and check the webhook of its operator if the Pods still differ"
         remedy = Remedy(
             kind=Fix.RESUBMIT,
             phrase=("submit ", case.job.parts[0].ref, f" again{step}"),

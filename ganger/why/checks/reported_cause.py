@@ -30,6 +30,7 @@ from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduler_messages import unmodelled_scheduler_message
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings
+from ganger.why.checks.common.job_parts import describe_warning, local_queue_name
 from ganger.why.checks.common.program_logs import (
     component_for_stage,
     heed_message_or_read_log,
@@ -39,7 +40,7 @@ from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 from ganger.why.checks.started import has_started
 
 _NEXT_STEPS: Final = {
-    CauseKind.RESOURCES: "request less of what is insufficient, or ask your administrator for capacity",
+    CauseKind.RESOURCES: "request less of the insufficient resource, or ask your administrator for capacity",
     CauseKind.AFFINITY: "check the nodeSelector and the affinity of its Pods",
     CauseKind.VOLUMES: "check the PersistentVolumeClaims of its Pods",
     CauseKind.RESOURCE_CLAIMS: "check the ResourceClaims of its Pods",
@@ -78,7 +79,7 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
     if doubt.topic is Topic.NO_CAUSE:
         return [reported, *others]
     if doubt.code == Code.SCHEDULING_NOT_JUDGED:
-        doubt = replace(doubt, summary=("ganger cannot confirm this",))
+        doubt = replace(doubt, summary=("ganger cannot confirm the scheduler's reason",))
         # The note about missing rights says it.
         if _fits_with_no_specific_doubt(case) or is_listing_forbidden(case.state, NODE):
             doubt = replace(doubt, ends_with=(reported.code,))
@@ -114,10 +115,10 @@ def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]
         )
         step = "remove the cause that the message names, and submit it again"
     else:
-        summary = f"its scheduler {said.by} has not placed it"
+        summary = f"its scheduler {said.by} reported {said.reason}, and has not placed it"
         reason = "the reason" if names_cause(case, said) else "no reason"
         clause = (f"{said.by}, which ganger does not model, gives {reason} in an Event of ", message.pod)
-    reported = _reported_cause_finding(Stage.SCHEDULING, (summary,), clause, step)
+    reported = _reported_cause_finding(Stage.SCHEDULING, (summary,), (clause,), step)
     remedy = heed_message_or_read_log(case, Stage.SCHEDULING, said, reported.remedies[0])
     reported = replace(reported, said=said, remedies=(remedy,))
     return [reported, *(each for each in rest if each.topic is not Topic.NO_CAUSE)]
@@ -147,15 +148,14 @@ def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
         return None
     if unit.scheduling_state is SchedulingState.FITS and unit.dry_run.refuses_at_refusal_time:
         return None
-    pods = (
-        pods_summary_phrase(case, len(case.job.pending), "is refused", "are refused")
-        if case.job.pending
-        else ()
-    )
-    summary = (*pods, f" by {quote.by}") if pods else (f"{quote.by} refuses it",)
     reasons = sanitized_reasons(quote.message, unit.pods)
-    says = f"says: {', '.join(reasons)}" if reasons else "gives the reason in its message"
-    finding = _reported_cause_finding(doubt.stage, summary, (f"{quote.by} {says}",), _next_step_text(reasons))
+    rejected = (
+        pods_summary_phrase(case, len(case.job.pending), "was rejected", "were rejected")
+        if case.job.pending
+        else ("it was rejected",)
+    )
+    summary, *clauses = _describe_rejection((*rejected, f" by {quote.by}"), reasons)
+    finding = _reported_cause_finding(doubt.stage, summary, clauses, _next_step_text(reasons))
     finding = replace(finding, said=quote)
     opinion = unit.dry_run.opinion
     has_read_all = {UNREAD_NODES, UNREAD_PODS, VOLUMES, RESOURCE_CLAIMS}.isdisjoint(doubt.not_judged)
@@ -168,9 +168,21 @@ def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
     # The objects contradict its reasons, so advice that follows from these reasons would not help.
     scheduler = component_for_stage(case, Stage.SCHEDULING)
     read_log = read_program_log_remedy(
-        case, scheduler, after="; if its view of the nodes is outdated, restart it"
+        case, scheduler, after=", and restart it if its view of the nodes is outdated"
     )
     return replace(finding, remedies=(read_log,))
+
+
+def _describe_rejection(rejected: Phrase, reasons: Sequence[str]) -> list[Phrase]:
+    """Return a summary with the reason that is most likely to matter, and a clause with the other reasons."""
+    if not reasons:
+        return [(*rejected, " for a reason that ganger cannot evaluate")]
+    main = next(
+        (each for cause in _NEXT_STEPS for each in reasons if cause in causes_in_messages([each])), reasons[0]
+    )
+    others = ", ".join(each for each in reasons if each != main)
+    summary = (*rejected, f" with the reason '{main}'")
+    return [summary, (f"the scheduler also reports {others}",)] if others else [summary]
 
 
 def _next_step_text(reasons: Sequence[str]) -> str:
@@ -185,18 +197,20 @@ def _next_step_text(reasons: Sequence[str]) -> str:
 def _quoted_warning_finding(case: Case, doubt: Finding) -> Finding | None:
     for about, said, may_be_cause, *_ in case.cached(current_warnings):
         if may_be_cause and names_cause(case, said):
-            summary = (about, " has a warning")
-            clause = (about, f" has the warning {said.reason}, and has made no progress since")
-            return replace(_reported_cause_finding(doubt.stage, summary, clause), said=said)
+            clause = ("it has made no progress since that warning",)
+            found = _reported_cause_finding(doubt.stage, describe_warning(said, about), (clause,))
+            return replace(found, said=said, members=(about,))
     return None
 
 
-def _reported_cause_finding(stage: Stage, summary: Phrase, clause: Phrase, step: str = "") -> Finding:
+def _reported_cause_finding(
+    stage: Stage, summary: Phrase, clauses: Sequence[Phrase], step: str = ""
+) -> Finding:
     return Finding(
         code=f"{stage}.reported",
         status=Effect.BLOCKS,
         summary=summary,
-        clauses=(clause,),
+        clauses=tuple(clauses),
         remedies=(
             Remedy(kind=Fix.READ_WARNING, phrase=(step or "remove the cause that the message names",)),
         ),
@@ -227,8 +241,11 @@ def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
     if uid is None or not (said := case.kube_events_about(uid)) or not names_cause(case, said[0]):
         return waiting
     ask = Remedy(kind=Fix.READ_WARNING, phrase=("show Kueue's message to the administrator of the queue",))
-    clause = ("its Workload was not read, but Kueue gave a reason in an Event",)
-    return replace(waiting, clauses=(waiting.clauses[0], clause), said=said[0], remedies=(ask,))
+    summary = ("Kueue has not admitted it, and gave its reason in an Event",)
+    queue = local_queue_name(top)
+    clauses = [(f"it is suspended in LocalQueue {queue}",)] if queue else []
+    clauses.append(("its Workload was not read",))
+    return replace(waiting, summary=summary, clauses=tuple(clauses), said=said[0], remedies=(ask,))
 
 
 @once_per_state

@@ -136,12 +136,12 @@ def _lead_with_unread_pods(run: _Run, findings: list[Finding]) -> list[Finding]:
 
 
 def _pods_not_read_finding(case: Case) -> Finding:
-    save = "save them with `kubectl get pods -A -o yaml`, and give that file, too"
+    save = "save the Pods with `kubectl get pods -A -o yaml`, and pass that file too"
     return Finding(
         code=Code.CONTROLLER_PODS_NOT_READ,
         status=Effect.UNKNOWN,
         topic=Topic.PODS_NOT_READ,
-        summary=("cannot tell whether it has Pods",),
+        summary=("ganger cannot tell whether it has Pods",),
         clauses=((NO_PODS_MESSAGE,),)
         if is_listing_forbidden(case.state, POD)
         else ((NO_PODS_MESSAGE,), (save,)),
@@ -190,7 +190,8 @@ def _unread_kinds_findings(case: Case, stage: Stage, checks: Iterable[Check]) ->
         dict.fromkeys(kind.kind for each in checks for kind in each.reads if not case.has_read_kind(kind))
     )
     if unread:
-        kinds = ", ".join(plural(kind.name) for kind in unread)
+        *others, last = (plural(kind.name) for kind in unread)
+        kinds = f"{', '.join(others)} and {last}" if others else last
         has_some = any(case.state.read_objects.get(kind.qualified_name) for kind in unread)
         yield Finding(
             code=stage + NOT_READ,

@@ -31,7 +31,7 @@ from ganger.why.next_runs.resubmission import TestedRun, in_detail
 from ganger.why.remedies.proving import RemedyResults
 
 _STANDING: Final = "has no active run, and its next run cannot start"
-_CAN_START: Final = ("its next run can start, or wait its turn",)
+_CAN_START: Final = ("its next run can start, though it may have to wait for other jobs",)
 
 
 def with_next_run(case: Case, concluded: Conclusions, budget: SearchBudget | None) -> Conclusions:
@@ -72,7 +72,11 @@ def _is_between_runs(case: Case) -> bool:
 def _with_run_that_may_start(case: Case, concluded: Conclusions, tested: TestedRun) -> Conclusions:
     findings = concluded.findings
     if tested.doubt:
-        notes = [_finding_on_next_run(Effect.UNKNOWN, ("whether its next run can start",), (tested.doubt,))]
+        notes = [
+            _finding_on_next_run(
+                Effect.UNKNOWN, ("ganger cannot tell whether its next run can start",), (tested.doubt,)
+            )
+        ]
     elif case.job.missing:
         notes = []  # the checks have judged the Pods of its next Job
         findings = tuple(_with_coming_run(case, each) for each in findings)
@@ -96,7 +100,9 @@ def _with_blocked_run_below(concluded: Conclusions, tested: TestedRun, found: Re
     cause = tested.shown_findings[0]
     if any(each.code == cause.code and each.needs_change for each in concluded.findings):
         return concluded
-    note = _finding_on_next_run(Effect.WOULD_BLOCK, ("its next run cannot start",), (cause.sentence,))
+    note = _finding_on_next_run(
+        Effect.WOULD_BLOCK, ("its next run cannot start because ", *cause.summary), cause.details
+    )
     own = (_as_not_enough(each, cause) if each.kind == Fix.RESUME else each for each in concluded.remedies)
     remedies = (*own, *map(_for_next_run, found.remedies[:1]))
     return replace(concluded, findings=(*concluded.findings, note), remedies=remedies)

@@ -143,7 +143,7 @@ class _Search:
 
     def test(self, equal: Sequence[PastJob]) -> None:
         """Test the first of some equal jobs, and note the result for all."""
-        reason = "its test failed, which is a fault of ganger"
+        reason = "the test failed because of a bug in ganger"
         try:
             self._budget.raise_if_stopped()
             with budget_interrupts_cel(self._budget), self._budget.catching_errors("next runs"):

@@ -43,6 +43,19 @@ _FIELDS_BY_REFUSAL: Final = {
 }
 _KINDS_BY_REFUSAL: Final = {Code.CREATION_LIMIT_RANGE: "LimitRange", Code.CREATION_POD_SECURITY: "Namespace"}
 """The kinds whose objects decide a refusal that does not name them."""
+_CAUSES: Final[Mapping[str, str]] = {
+    Code.CREATION_INVALID_TEMPLATE: "the API server rejects {pods} as invalid",
+    Code.CREATION_LIMIT_RANGE: "a LimitRange rejects {pods}",
+    Code.CREATION_POD_SECURITY: "the Pod Security level {name} forbids {pods}",
+    Code.CREATION_POLICY_DENIED: "ValidatingAdmissionPolicy {name} denies {pods}",
+    Code.CREATION_PRIORITY_CLASS_MISSING: "the API server does not find PriorityClass {name} for {pods}",
+    Code.CREATION_PRIORITY_MISMATCH: "the API server rejects {pods} for contradicting the PriorityClass",
+    Code.CREATION_QUOTA_NEEDS_RESOURCES: "ResourceQuota {name} rejects {pods} for missing requests or limits",
+    Code.CREATION_RUNTIME_CLASS_MISSING: "the API server does not find RuntimeClass {name} for {pods}",
+    Code.CREATION_SERVICE_ACCOUNT_MISSING: "the API server does not find ServiceAccount {name} for {pods}",
+    Code.CREATION_WEBHOOK_DENIED: "the webhook {name} denies {pods}",
+    Code.CREATION_WEBHOOK_FAILED: "the API server could not call the webhook {name} for {pods}",
+}
 
 
 class PodDryRun(NamedTuple):
@@ -77,7 +90,7 @@ def admit_pods_in_dry_run(server: PodDryRun, case: Case, roles: Sequence[PodRole
         if not role.number or role.template is None:
             continue
         answer = _send_without_absent_objects(server, case, _first_pod(case, role))
-        pods = "its Pods" if len(roles) == 1 else f"its Pods of {role.name}"
+        pods = "its Pods" if len(roles) == 1 else f"its {role.name} Pods"
         if not isinstance(answer, ServerRefusal):
             unanswered.discard(role.name)
             admitted[index] = role._replace(template=(template := _template_from(answer, role)))
@@ -86,13 +99,15 @@ def admit_pods_in_dry_run(server: PodDryRun, case: Case, roles: Sequence[PodRole
                 notes.append(f"In a dry run, the API server changes the {first_few(changed)} of {pods}.")
                 is_changed = True
         elif answer.missing_right_clause:
-            return AdmittedPods(roles, notes=(f"Its Pods were not sent: {answer.missing_right_clause}.",))
+            return AdmittedPods(
+                roles, notes=(f"Its Pods were not sent to the dry run: {answer.missing_right_clause}.",)
+            )
         elif _is_left_to_own_checks(server, case, refusal := _parse_refusal(answer, case.now)):
             notes.append(f"The dry run of {pods} ended early, and only ganger checked them: {answer.message}")
         elif answer.is_verdict and _is_real_pod(case, role, refusal):
             return AdmittedPods(roles, [_refusal_finding(case, role, pods, refusal)], has_verdict=True)
         else:
-            doubts.append(f"the dry run of {pods} gave no verdict: {answer.message}")
+            doubts.append(f"the dry run of {pods} was inconclusive: {answer.message}")
     found = findings_of(_with_roles(case, admitted)) if is_changed else ()
     # One Pod with a webhook's sidecar may pass a ResourceQuota where all do not.
     over_quota = [each for each in found if each.needs_change and each.code in QuotaExceededCheck.codes]
@@ -217,7 +232,8 @@ def _is_real_pod(case: Case, role: PodRole, refusal: CreationRefusal) -> bool:
 def _refusal_finding(case: Case, role: PodRole, pods: str, refusal: CreationRefusal) -> Finding:
     remedy = resubmit_remedy(case, "in a form that the API server accepts")
     reason = re.sub(r'^pods "[^"]*" is forbidden: ', "", refusal.said.message)
-    objection = Objection(((f"the API server refuses {pods} in a dry run: {reason}",),), (remedy,))
+    cause = _CAUSES.get(refusal.code, "the API server rejects {pods}").format(name=refusal.name, pods=pods)
+    objection = Objection((f"in a dry run, {cause}",), (remedy,), details=((reason,),), states_effect=True)
     return creation_refused_finding(case, refusal.code, role.number, [objection], None)
 
 

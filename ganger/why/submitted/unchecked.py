@@ -39,8 +39,8 @@ from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 _OS_LABEL: Final = "kubernetes.io/os"
 _UNREAD_GANG: Final = (
-    "Its new Pods are assumed to be scheduled one by one, and to preempt no Pod: ganger does not simulate "
-    "this way to ask for a gang. A gang gets no nodes until its minimum fits."
+    "Its new Pods are assumed to be scheduled one by one, without preemption, because ganger does not "
+    "simulate this way of declaring a gang. A gang gets no nodes until its minimum fits."
 )
 
 
@@ -105,7 +105,7 @@ def describe_unread_gang(case: Case) -> str:
     if any(system and system.has_queues for system in map(adapter_for_scheduler, schedulers)):
         return ""  # the gang is one of Volcano or KAI, and was simulated
     if job.bound:
-        return f"there is room for only {len(job.bound)} of its Pods, and ganger does not read its minimum"
+        return f"only {len(job.bound)} of its Pods can be placed, and ganger does not read its minimum"
     priority = max(pod.spec.priority for pod in job.pending)
     if any(
         pod.bound_to and not pod.terminal and pod.spec.priority < priority for pod in case.state.pods.values()
@@ -128,7 +128,7 @@ def describe_applied_copy(case: Case) -> str:
         owner.uid == uid for _, made in case.makers.pair_with_owners(running) for owner in made.owners
     ):
         return ""
-    return "its Pods run already, and it does not fit beside them; to replace them, add --delete-file"
+    return "it does not fit beside its Pods that are already running (add --delete-file to replace them)"
 
 
 def unchecked_queue_clauses(

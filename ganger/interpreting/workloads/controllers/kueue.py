@@ -113,7 +113,7 @@ def describe_assumed_labels(labelled: Mapping[str, Any], written: Mapping[str, A
     if _queue_labels(labelled).get(PRIORITY_LABEL) == _DEFAULT_CLASS and _DEFAULT_CLASS not in given:
         yield (
             "It names no WorkloadPriorityClass, so it is assumed that it gets the class default, "
-            "as it does since Kueue 0.20."
+            "as in Kueue 0.20 and later."
         )
 
 

@@ -60,7 +60,9 @@ def pending_creation_of(state: State, job: JobView) -> PendingCreation:
     wrong = _invalid_quota_or_limit_message(state, job.ref.namespace) if job.missing else None
     for role in job.missing:
         if role.template is None or wrong:
-            unreadable.append((role, wrong or "their controller composes them"))
+            unreadable.append(
+                (role, wrong or "their controller builds them without a template that ganger can read")
+            )
             continue
         try:
             decode_pod_spec(role.template.get("spec") or {})

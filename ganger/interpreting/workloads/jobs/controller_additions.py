@@ -52,12 +52,20 @@ class LongSetName(NamedTuple):
     is_certain: bool
 
     @property
-    def clause(self) -> str:
+    def cause(self) -> str:
         verb = "is" if self.is_certain else "is probably"
+        return f"a StatefulSet's name of {_LONGEST_SET_NAME + self.excess} characters {verb} too long"
+
+    @property
+    def rule(self) -> str:
         return (
-            f"a StatefulSet's name of {_LONGEST_SET_NAME + self.excess} characters {verb} too long: with a "
-            f"hash, it is the Pods' label controller-revision-hash, which allows {_LONGEST_LABEL} characters"
+            "the name and a hash form the Pods' label controller-revision-hash, "
+            f"which allows {_LONGEST_LABEL} characters"
         )
+
+    @property
+    def clause(self) -> str:
+        return f"{self.cause}: {self.rule}"
 
 
 def find_long_set_name(parts: Sequence[JobPart], role: PodRole) -> LongSetName | None:

@@ -41,7 +41,7 @@ def describe_ignored_gang(job: ExpandedJob) -> str:
     if facts.other_gang:
         return facts.other_gang
     if any(GANG_NAME in pod["metadata"]["labels"] for pod in loose):
-        return f"the label {GANG_NAME} beside a spec.scheduling that is no gang"
+        return f"the label {GANG_NAME} together with a spec.scheduling that is not a gang"
     systems = (adapter.system for pod in loose for adapter in ADAPTERS if _asks_scheduler_of(adapter, pod))
     return next((f"the gang of {system} that they name" for system in systems), "")
 

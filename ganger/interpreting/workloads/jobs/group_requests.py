@@ -55,7 +55,7 @@ def has_own_rules(block: ManifestSection) -> bool:
 
 def as_unread_tree(facts: JobFacts) -> JobFacts:
     """Mark a job whose blocks ask for a tree of groups. Such trees are proposed, but not released."""
-    clause = "its spec.scheduling has groups on several levels, which its operator may refuse"
+    clause = "its spec.scheduling has groups on several levels, which its operator may reject"
     tree = "a spec.scheduling that has groups on several levels"
     return facts._replace(unchecked=(*facts.unchecked, clause), may_be_unread_gang=True, other_gang=tree)
 

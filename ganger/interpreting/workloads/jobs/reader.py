@@ -271,7 +271,7 @@ class JobFacts(NamedTuple):
         """A warning if the job's minimum exceeds its total number of Pods; else empty."""
         number, least = sum(role.number for role in self.roles), self.minimum or 0
         clause = (
-            f"its minimum is {least} Pods, but it has only {number}, so it may be refused or wait for ever"
+            f"its minimum is {least} Pods, but it has only {number}, so it may be rejected or wait forever"
         )
         return (clause,) if least > number else ()
 

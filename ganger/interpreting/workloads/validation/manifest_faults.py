@@ -125,7 +125,7 @@ def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -
         if _is_misplaced_limit_or_request(manifest, fault):
             yield f"its unknown field {fault.field} looks like misplaced limits or requests"
         elif not (is_certain or _is_unknown_field(fault)):
-            yield f"its Pods are refused unless its operator mends this: {fault}"
+            yield f"its Pods will be rejected unless its operator corrects this: {fault}"
     for path, each in embedded_objects(manifest):
         for below, name in misspelled_fields(
             each, _find_declared_fields_of_kind(qualified_kind(each), readers) or {}

@@ -68,12 +68,16 @@ def current_complaint_of_controller(case: Case) -> tuple[Phrase, Quoted] | None:
     newest = newest_warning(case)
     if newest is not None and newest[0].last >= max((pod.created_us for pod in job.pods), default=0):
         said, part = newest
-        age = ", which is newer than all its Pods" if job.pods else ""
-        return (part.ref, f" has the warning {said.reason}{age}"), said
+        age = " after its last Pod was created" if job.pods else ""
+        return (*describe_warning(said, part.ref), age), said
     for part in job.parts:
         for said in part.reported_faults:
             return (part.ref, f" reports {said.reason} in a condition"), said
     return None
+
+
+def describe_warning(said: Quoted, about: Ref) -> Phrase:
+    return f"{said.by} reported the warning {said.reason} for ", about
 
 
 def pods_reported_unready(case: Case) -> list[Pod]:

@@ -23,25 +23,33 @@ from ganger.why.checks.started import is_pod_running
 KUBE_CONTROLLER_MANAGER: Final = OperatorSignature("kube-controller-manager")
 _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z][a-z]*")
 _GENERIC_KIND_WORDS: Final = frozenset("app application cluster deployment job run service set".split())
-_BY_NAME: Final = ", which by its name is the operator of this kind, "
+_CANNOT_TELL: Final = "ganger cannot tell whether its operator is running"
+_BY_NAME: Final = ", which is named like its operator, "
 
 
 class _Diagnosis(NamedTuple):
+    """What is known about an operator. `cause` is set if that explains why it creates nothing."""
+
     clauses: Sequence[Phrase] = ()
     remedies: Sequence[Remedy] = ()
+    cause: Phrase = ()
 
 
 def with_operator_diagnosis(case: Case, finding: Finding) -> Finding:
-    """Add the state of the job's operator to `finding`; specific remedies replace the generic one."""
+    """Add the state of the job's operator to `finding`; specific remedies replace the generic one.
+
+    A fault of the operator becomes the summary, and the symptom becomes a clause.
+    """
     operator = operator_signature_of(case.job.parts[0])
     installation = _find_operator_installation(case, operator)
-    clauses, remedies = (
+    clauses, remedies, cause = (
         _diagnose_absent_operator(case, operator)
         if installation is None
         else _diagnose_installed_operator(case, operator, installation)
     )
     kept = (each for each in finding.remedies if not (remedies and each.kind == Fix.CHECK_CONTROLLER))
-    return replace(finding, clauses=(*finding.clauses, *clauses), remedies=(*kept, *remedies))
+    summary, *facts = (cause, *clauses, *finding.facts) if cause else (*finding.facts, *clauses)
+    return replace(finding, summary=summary, clauses=tuple(facts), remedies=(*kept, *remedies))
 
 
 def is_operator_down(case: Case) -> bool:
@@ -125,29 +133,30 @@ def _diagnose_absent_operator(case: Case, operator: OperatorSignature) -> _Diagn
     if operator is KUBE_CONTROLLER_MANAGER or top.reader is None:
         return _Diagnosis()  # a managed cluster does not show its control plane
     if is_like_pseudonym(case.ref.name):
-        return _Diagnosis([("ganger cannot tell whether its operator runs: the names seem to be redacted",)])
+        return _Diagnosis([(f"{_CANNOT_TELL} because the names seem to be redacted",)])
     if not were_all_pods_read(case):
-        return _Diagnosis([("ganger cannot tell whether its operator runs: not all Pods were read",)])
+        return _Diagnosis([(f"{_CANNOT_TELL} because not all Pods were read",)])
     name = top.reader.controller
     if top.reader.operator_signature(top.manifest) is None:
-        clause = f"no Pod is named like an operator of {top.ref.kind}, so it may not be installed"
         name = f"the operator of {top.ref.kind}"
-    elif has_no_status(top):
-        clause = f"{name} seems not to be installed: no Pod has its name"
+        cause, clause = f"{name} may not be installed", f"no Pod is named like an operator of {top.ref.kind}"
     else:
-        clause = f"no Pod is named like {name}"
-    step = f"install {name}; if it runs under another name or outside the cluster, its log may tell more"
-    look = kubectl("get", "deployments", "-A")
-    return _Diagnosis([(clause,)], [Remedy(kind=Fix.CHECK_CONTROLLER, phrase=(step,), commands=(look,))])
+        state = "installed" if has_no_status(top) else "running"
+        cause, clause = f"{name} does not seem to be {state}", f"no Pod is named like {name}"
+    step = f"install {name}, or read its log if it runs under another name or outside the cluster"
+    install = Remedy(
+        kind=Fix.CHECK_CONTROLLER, phrase=(step,), commands=(kubectl("get", "deployments", "-A"),)
+    )
+    return _Diagnosis([(clause,)], [install], (cause,))
 
 
 def _diagnose_installed_operator(
     case: Case, operator: OperatorSignature, installation: Installation
 ) -> _Diagnosis:
-    clauses, remedies = _diagnose_operator_state(case, installation)
+    diagnosis = _diagnose_operator_state(case, installation)
     place, ref = case.ref.namespace, installation.ref
     if operator is KUBE_CONTROLLER_MANAGER:
-        return _Diagnosis(clauses, remedies)
+        return diagnosis
     if installation.watched and installation.ignores_namespace(place):
         names = (
             f"{by_count(len(installation.watched), 'namespace', 'namespaces')} "
@@ -158,16 +167,21 @@ def _diagnose_installed_operator(
             kind=Fix.WATCH_NAMESPACE,
             phrase=("make ", ref, f" watch namespace {place}, or submit the job where it watches"),
         )
-        return _Diagnosis([*clauses, ("that operator watches only ", watched)], [widen, *remedies])
+        down = (diagnosis.cause,) if diagnosis.cause else ()
+        return _Diagnosis(
+            [*down, *diagnosis.clauses, ("that operator watches only ", watched)],
+            [widen, *diagnosis.remedies],
+            (f"its operator does not seem to watch namespace {place}",),
+        )
     was_seen = bool(case.job.pods) or "status" in (case.job.parts[0].manifest or {})
     if was_seen or not any(is_pod_running(case, pod) for pod in installation.pods):
-        return _Diagnosis(clauses, remedies)
+        return diagnosis
     if installation.watched is None:
         scope = f"ganger cannot tell whether that operator watches namespace {place}"
     else:
         which = f"namespace {place}" if installation.watched else "all namespaces"
-        scope = f"by its Deployment, that operator watches {which}"
-    return _Diagnosis([*clauses, (scope,)], remedies)
+        scope = f"according to its Deployment, that operator watches {which}"
+    return diagnosis._replace(clauses=[*diagnosis.clauses, (scope,)])
 
 
 def _diagnose_operator_state(case: Case, installation: Installation) -> _Diagnosis:
@@ -177,24 +191,33 @@ def _diagnose_operator_state(case: Case, installation: Installation) -> _Diagnos
         return _diagnosis_from(outage)
     ref = installation.ref
     if were_all_pods_read(case):
-        return _build_diagnosis(ref, "has no Pod", "find out what stops ", kubectl_on_object("describe", ref))
+        return _diagnosis_from(_unexplained_outage(ref, "has no Pod"))
     logs = kubectl("logs", f"deployment/{ref.name}", "--all-containers", namespace=ref.namespace)
-    return _build_diagnosis(ref, "exists, but its Pods were not read", "read the log of ", logs)
+    return _refer_to_log(ref, "exists, but its Pods were not read", logs)
 
 
 def _diagnose_operator_pod(case: Case, pod: Pod) -> _Diagnosis:
     ref = Ref.parse(pod.subject)
     if is_pod_running(case, pod):
-        return _build_diagnosis(ref, "runs", "read the log of ", kubectl_logs_command(ref))
+        return _refer_to_log(ref, "is running", kubectl_logs_command(ref))
     if obstacle := diagnose_obstacle(case, ref):
-        return _diagnosis_from(outage_from(obstacle, "does not run"))
-    return _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on_object("describe", ref))
+        return _diagnosis_from(outage_from(obstacle, "is not running"))
+    return _diagnosis_from(_unexplained_outage(ref, "is not running"))
+
+
+def _unexplained_outage(ref: Ref, state: str) -> Outage:
+    look = kubectl_on_object("describe", ref)
+    remedy = Remedy(kind=Fix.CHECK_CONTROLLER, phrase=("find out what stops ", ref), commands=(look,))
+    return Outage(ref, (state,), remedy)
 
 
 def _diagnosis_from(outage: Outage) -> _Diagnosis:
-    return _Diagnosis([(outage.ref, _BY_NAME, *outage.state)], [outage.remedy])
+    state = (outage.ref, _BY_NAME, *outage.state)
+    if not outage.because:
+        return _Diagnosis(remedies=[outage.remedy], cause=state)
+    return _Diagnosis([state], [outage.remedy], ("its operator seems to be down", *outage.because))
 
 
-def _build_diagnosis(ref: Ref, state: str, step: str, command: str) -> _Diagnosis:
-    remedy = Remedy(kind=Fix.CHECK_CONTROLLER, phrase=(step, ref), commands=(command,))
+def _refer_to_log(ref: Ref, state: str, command: str) -> _Diagnosis:
+    remedy = Remedy(kind=Fix.CHECK_CONTROLLER, phrase=("read the log of ", ref), commands=(command,))
     return _Diagnosis([(ref, _BY_NAME, state)], [remedy])

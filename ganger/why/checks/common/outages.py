@@ -7,7 +7,7 @@ may run outside the cluster, or in a namespace that was not read.
 import re
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Fix, Remedy, Stage
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature
@@ -27,17 +27,19 @@ _OWN_NAME: Final = re.compile(
 class Outage(NamedTuple):
     """The Pod or Deployment `ref` does not work. `state` says how, as in `is scaled to zero`.
 
-    `may_pass` means that it lacks room, which other jobs may give back.
+    `because` continues that sentence with its own cause, for readers who may see `ref`. `may_pass` means that
+    it needs capacity, which other jobs may give back.
     """
 
     ref: Ref
     state: Phrase
     remedy: Remedy
     may_pass: bool = False
+    because: Phrase = ()
 
     @property
     def clause(self) -> Phrase:
-        return (self.ref, " ", *self.state)
+        return (self.ref, " ", *self.state, *self.because)
 
 
 def outage_of(case: Case, program: OperatorSignature) -> Outage | None:
@@ -85,7 +87,7 @@ def outage_of_installation(case: Case, installation: Installation) -> Outage | N
     if installation.pods:
         obstacles = [diagnose_obstacle(case, Ref.parse(pod.subject)) for pod in installation.pods]
         lasting = [each for each in obstacles if each and each.lasts]
-        return outage_from(lasting[0], "does not run") if len(lasting) == len(obstacles) else None
+        return outage_from(lasting[0], "is not running") if len(lasting) == len(obstacles) else None
     if installation.is_scaled_to_zero:
         command = kubectl_on_object("scale", ref, "--replicas=1")
         remedy = Remedy(kind=Fix.CHECK_CONTROLLER, phrase=("scale up ", ref), commands=(command,))
@@ -100,4 +102,6 @@ def outage_of_installation(case: Case, installation: Installation) -> Outage | N
 
 def outage_from(obstacle: Obstacle, state: str) -> Outage:
     remedy = obstacle.remedy(Fix.CHECK_CONTROLLER)
-    return Outage(obstacle.ref, (state, obstacle.reason), remedy, may_pass=obstacle.cause.is_contention)
+    cause = Audience.for_tenant(obstacle.ref.namespace).render(obstacle.cause.summary)
+    because = (Private(obstacle.ref, f" because {cause}", ""),)
+    return Outage(obstacle.ref, (state,), remedy, may_pass=obstacle.cause.is_contention, because=because)

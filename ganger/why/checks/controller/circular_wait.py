@@ -86,7 +86,7 @@ def _circular_wait_finding(
     published = (published_policy(case.state, pod.spec.scheduler) for pod in case.job.pending[:1])
     is_gpu = case.state.policy is not None or any(each and each.is_gpu for each in published)
     if gang.followers and not is_gpu:  # only Pods for ganger have them
-        way_out = "use --policy gpu: it binds the first Pods where the others would fit"
+        way_out = "use --policy gpu, which binds the first Pods where the others would fit"
         document = dump_configuration(replace(case.state.config, gpu=GpuPolicy()))
         edits = (Configure(document),) if case.state.schedules else ()
         remedies.append(Remedy(kind=Fix.USE_POLICY_GPU, phrase=(way_out,), edits=edits))
@@ -101,10 +101,9 @@ def _circular_wait_finding(
     return Finding(
         code=Code.CONTROLLER_CIRCLE,
         status=Effect.BLOCKS,
-        summary=("its Pods wait for each other",),
+        summary=(f"its gang needs {gang.min_count} Pods to be scheduled, but {order.rule}",),
         clauses=(
-            (f"the scheduler binds no Pod of the gang until {gang.min_count} exist",),
-            (f"but {order.rule}",),
+            (f"the scheduler binds no Pod until {gang.min_count} exist, so its Pods wait for each other",),
         ),
         said=None if case.unit is None else case.unit.reported.refusal_quote,
         remedies=tuple(remedies),

@@ -79,31 +79,31 @@ class MissedRunsCheck(Check):
         elif runs.missed is not None and case.forked_at is None:  # no controller runs on a copy
             yield _diagnose_missed_run(case, top, runs, runs.missed)
         elif runs.deadline == 0 and not is_busy:
-            yield _zero_deadline_finding(top, "it will miss every run")
+            yield _zero_deadline_finding(top)
 
 
 def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
     assert top.manifest is not None
     assert top.facts is not None
-    summary = f"it has missed its {'runs since' if runs.misses_more else 'run of'} {rfc3339(due)}"
+    missed = f"it has missed its {'runs since' if runs.misses_more else 'run of'} {rfc3339(due)}"
     if path := top.facts.suspended:
         resume = set_field_remedy(Fix.RESUME, ("resume ", top.ref), top, path, old=True, new=False)
         finding = _missed_runs_finding(
-            summary, ("spec.suspend is true in ", top.ref), replace(resume, edits=())
+            ("it is suspended (spec.suspend is true)",), missed, replace(resume, edits=())
         )
         return replace(finding, code=Code.CONTROLLER_SUSPENDED)
     if runs.deadline == 0:
-        return _zero_deadline_finding(top, summary)
+        return _zero_deadline_finding(top, missed)
     if runs.active and top.manifest["spec"].get("concurrencyPolicy") == "Forbid":
-        finding = _forbid_concurrency_finding(top, summary, Ref("Job", top.ref.namespace, runs.active[0]))
+        finding = _forbid_concurrency_finding(top, missed, Ref("Job", top.ref.namespace, runs.active[0]))
         state = case.state
         if stuck := [pod for pod in case.job.bound if is_termination_overdue(state, pod, case.now)]:
-            hangs = ("that Job hangs in Terminating: ", *describe_stuck_pods(state, stuck))
+            hangs = ("that Job is still terminating: ", *describe_stuck_pods(state, stuck))
             remedies = (*stuck_pod_remedies(state, stuck), finding.remedies[-1])
             return replace(
                 finding,
                 status=Effect.BLOCKS,
-                clauses=(*finding.clauses, hangs),
+                clauses=(hangs, *finding.clauses),
                 remedies=remedies,
                 results_from=(),
             )
@@ -111,42 +111,42 @@ def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -
         return replace(finding, remedies=()) if case.job.pending else finding
     for said in case.kube_events_about(top.uid):
         if said.reason in _INVALID_SPEC_REASONS or (said.reason in _RUN_FAILURE_REASONS and said.last >= due):
-            return _controller_warning_finding(case, top, summary, said)
-    return _unexplained_miss_finding(case, top, runs, summary)
+            return _controller_warning_finding(case, top, missed, said)
+    return _unexplained_miss_finding(case, top, runs, missed)
 
 
-def _missed_runs_finding(summary: str, clause: Phrase, *remedies: Remedy) -> Finding:
+def _missed_runs_finding(cause: Phrase, detail: str, *remedies: Remedy) -> Finding:
     return Finding(
         code=Code.CONTROLLER_MISSED_RUNS,
         status=Effect.BLOCKS,
-        summary=(summary,),
-        clauses=(clause,),
+        summary=cause,
+        clauses=((detail,),) if detail else (),
         remedies=remedies,
     )
 
 
-def _zero_deadline_finding(top: JobPart, summary: str) -> Finding:
+def _zero_deadline_finding(top: JobPart, missed: str = "") -> Finding:
     return _missed_runs_finding(
-        summary, (f"{_DEADLINE} is 0, so every run is too late to start",), _remove_deadline_remedy(top)
+        (f"{_DEADLINE} is 0, so every run is too late to start",), missed, _remove_deadline_remedy(top)
     )
 
 
 def _remove_deadline_remedy(top: JobPart) -> Remedy:
     return Remedy(
         kind=Fix.CHANGE_SCHEDULE,
-        phrase=(f"remove {_DEADLINE} from ", top.ref, "; a missed run then starts at once"),
+        phrase=(f"remove {_DEADLINE} from ", top.ref, ", so that a missed run starts at once"),
         subjects=(top.ref.subject,),
         commands=(kubectl_set_field(top.ref, ("spec", _DEADLINE), None, group="batch"),),
     )
 
 
-def _forbid_concurrency_finding(top: JobPart, summary: str, job: Ref) -> Finding:
+def _forbid_concurrency_finding(top: JobPart, missed: str, job: Ref) -> Finding:
     finding = _missed_runs_finding(
-        summary,
-        ("its concurrencyPolicy is Forbid, and ", job, " has not ended"),
+        ("its concurrencyPolicy is Forbid, and ", job, " has not finished"),
+        missed,
         Remedy(
             kind=Fix.CHECK_JOB,
-            phrase=("find out why ", job, " takes so long; the runs go on when it ends"),
+            phrase=("find out why ", job, " is taking so long (the runs continue when it finishes)"),
             commands=(kubectl_on_object("describe", job, group="batch"),),
         ),
         Remedy(
@@ -158,31 +158,32 @@ def _forbid_concurrency_finding(top: JobPart, summary: str, job: Ref) -> Finding
     return replace(finding, status=Effect.WAITS, results_from=later)
 
 
-def _controller_warning_finding(case: Case, top: JobPart, summary: str, said: Quoted) -> Finding:
+def _controller_warning_finding(case: Case, top: JobPart, missed: str, said: Quoted) -> Finding:
     heed = replace(
         kubectl_describe_remedy(top, "remove the cause that the warning names"), kind=Fix.READ_WARNING
     )
     remedy = heed_message_or_read_log(case, Stage.CONTROLLER, said, heed)
     found = _missed_runs_finding(
-        summary, ("its controller cannot create a Job, and has warned of that",), remedy
+        (f"{said.by} reported {said.reason}, and cannot create a Job",), missed, remedy
     )
     return replace(found, said=said, results_from=(Stage.CREATION,))
 
 
-def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", summary: str) -> Finding:
+def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", missed: str) -> Finding:
     assert top.manifest is not None
     spec = top.manifest["spec"]
     zone = "" if "TZ=" in spec["schedule"] else f" in {spec.get('timeZone') or 'UTC'}"
-    clauses: list[Phrase] = [
-        (f"a Job was due by the schedule {spec['schedule']!r}{zone}, and none was created",)
-    ]
+    cause = (f"no Job was created when its schedule {spec['schedule']!r}{zone} was due",)
+    clauses: list[Phrase] = [(missed,)]
     if zone and not spec.get("timeZone"):
         clauses.append(("it has no timeZone, so ganger assumes that kube-controller-manager uses UTC",))
     finding = _missed_runs_finding(
-        summary, (), check_program_runs_remedy(case, component_for_stage(case, Stage.CONTROLLER))
+        cause, missed, check_program_runs_remedy(case, component_for_stage(case, Stage.CONTROLLER))
     )
     if runs.deadline is not None:
-        clauses.insert(1, (f"{_DEADLINE} is {runs.deadline}, so a run that is later than that is skipped",))
+        clauses.insert(
+            1, (f"{_DEADLINE} is {runs.deadline}, so the controller skips a run that is later than that",)
+        )
         may_recover = not runs.misses_more or spec.get("concurrencyPolicy") == "Forbid"
         status = Effect.WAITS if may_recover else Effect.BLOCKS
         finding = replace(finding, status=status, remedies=(*finding.remedies, _remove_deadline_remedy(top)))
@@ -194,9 +195,11 @@ def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", summar
 
 def _schedule_never_fires_finding(top: JobPart) -> Finding:
     assert top.manifest is not None
-    clause = (f"its schedule {top.manifest['spec']['schedule']!r} matches no date",)
+    cause = (f"its schedule {top.manifest['spec']['schedule']!r} matches no date",)
     change = Remedy(kind=Fix.CHANGE_SCHEDULE, phrase=("correct the schedule of ", top.ref))
-    return replace(_missed_runs_finding("no run is ever due", clause, change), code=Code.CONTROLLER_NEVER_DUE)
+    return replace(
+        _missed_runs_finding(cause, "no run will ever be due", change), code=Code.CONTROLLER_NEVER_DUE
+    )
 
 
 def _unreadable_schedule_finding(case: Case, top: JobPart, problem: str) -> Finding:
@@ -205,7 +208,9 @@ def _unreadable_schedule_finding(case: Case, top: JobPart, problem: str) -> Find
     ):
         return _controller_warning_finding(case, top, "it will miss every run", said)
     look = kubectl_describe_remedy(top, "compare the time of its last run with its schedule")
-    found = _missed_runs_finding("ganger cannot tell whether it misses runs", (problem,), look)
+    found = _missed_runs_finding(
+        ("ganger does not understand its schedule, and cannot tell whether it misses runs",), problem, look
+    )
     return replace(
         found, code=Code.CONTROLLER_SCHEDULE_UNKNOWN, status=Effect.UNKNOWN, not_judged=("schedule",)
     )
@@ -235,10 +240,11 @@ class CronJobHasNoJobCheck(Check):
         if not (isinstance(runs, str) or runs.are_on_time):
             return  # MissedRunsCheck explains why no Job comes
         last = (top.manifest.get("status") or {}).get("lastScheduleTime")
-        clauses: list[Phrase] = [
-            (f"it creates one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)
-        ]
-        if last is not None:
+        schedule = top.manifest["spec"].get("schedule", "")
+        clauses: list[Phrase] = []
+        if last is None:
+            clauses.append(("it has created no Job yet",))
+        else:
             fate = "is gone" if case.has_read_kind(BatchJobReader.declared) else "was not read"
             clauses.append((f"its Job of {last} {fate}, and has not succeeded",))
         name, namespace = top.ref.name, top.ref.namespace
@@ -246,7 +252,7 @@ class CronJobHasNoJobCheck(Check):
         yield Finding(
             code=Code.CONTROLLER_NO_JOB_YET,
             status=Effect.WAITS,
-            summary=("it has created no Job yet" if last is None else "it has no Job",),
+            summary=(f"its schedule {schedule!r} is not due yet",),
             clauses=tuple(clauses),
             said=next(iter(case.kube_events_about(top.uid)), None),
             remedies=(

@@ -49,9 +49,7 @@ class UnreadOrUnparsedJobCheck(Check):
             top.facts.assumed if top.facts and case.job.missing and case.forked_at is None else ()
         ):
             summary = (sentence.removesuffix("."),)
-            yield Finding(
-                code=self.codes[0], status=Effect.UNKNOWN, topic=Topic.NOTE, summary=summary, clauses=()
-            )
+            yield Finding(code=self.codes[0], status=Effect.UNKNOWN, topic=Topic.NOTE, summary=summary)
         is_asked = top.ref == case.ref and case.state.observed is not None
         if (
             is_asked
@@ -68,7 +66,7 @@ class UnreadOrUnparsedJobCheck(Check):
                 code=Code.CONTROLLER_OWNER_UNKNOWN,
                 status=Effect.UNKNOWN,
                 topic=Topic.NOTE,
-                summary=("it is not known how many Pods it wants",),
+                summary=("ganger does not know how many Pods it needs",),
                 clauses=tuple(clauses),
                 said=None if case.job.pods else next(iter(case.kube_events_about(top.uid)), None),
                 not_judged=() if case.job.pods else (top.ref.kind,),
@@ -94,7 +92,7 @@ class ManagedByOtherControllerCheck(Check):
             yield Finding(
                 code=Code.CONTROLLER_MANAGED_ELSEWHERE,
                 status=Effect.CLEARED,
-                summary=(f"{manager} manages it, and says that it runs",),
+                summary=(f"{manager} manages it, and reports that it is running",),
                 clauses=(("its Pods are not in this cluster",),),
                 topic=Topic.NOTE,
             )
@@ -102,10 +100,9 @@ class ManagedByOtherControllerCheck(Check):
         yield Finding(
             code=Code.CONTROLLER_MANAGED_ELSEWHERE,
             status=Effect.UNKNOWN,
-            summary=("another controller manages it",),
+            summary=("the managedBy field of ", part.ref, f" hands it to another controller, {manager}"),
             clauses=(
-                ("managedBy of ", part.ref, f" is {manager}"),
-                ("MultiKueue runs its Pods in a worker cluster: ask there",)
+                ("MultiKueue runs its Pods in a worker cluster, so ask there",)
                 if manager == _MULTI_KUEUE
                 else ("only that controller creates its Pods, and this cluster has none of them",),
             ),
@@ -130,7 +127,7 @@ class MissingTemplateSourceCheck(Check):
                 code=self.codes[0],
                 status=Effect.BLOCKS if is_known else Effect.UNKNOWN,
                 summary=(ref, " does not exist" if is_known else " was not read"),
-                clauses=(("the job takes the templates of its Pods from that object",),),
+                clauses=(("the job takes its Pod templates from that object",),),
                 remedies=(Remedy(kind=Fix.CREATE_OBJECT, phrase=advice, subjects=(ref.subject,)),) * is_known,
                 absent=(f"{ref.kind} {ref.name}",),
             )

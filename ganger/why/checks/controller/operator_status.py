@@ -28,6 +28,7 @@ from ganger.why.case.warnings import is_recent_warning
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
     current_complaint_of_controller,
+    describe_warning,
     has_generic_status,
     kubectl_describe_remedy,
     last_readiness_failure,
@@ -75,7 +76,7 @@ class OperatorStatusCheck(Check):
             yield _non_blocking_note_finding((status.meaning,), *(probe[:1] if probe else ()))
         elif waiting := [(Ref.parse(pod.subject),) for pod in case.job.pending]:
             yield _non_blocking_note_finding(
-                (status.meaning,), ("it runs, although there is no node for ", *join_first_few(waiting))
+                (status.meaning,), ("it is running, although there is no node for ", *join_first_few(waiting))
             )
 
 
@@ -88,19 +89,19 @@ def _are_first_pods_running(case: Case, order: CreationOrder | None) -> bool:
 
 
 def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
-    clauses: list[Phrase] = [(status.meaning,)]
+    summary: Phrase = (status.meaning,)
+    clauses: list[Phrase] = []
     remedies: tuple[Remedy, ...] = ()
     if (other := status.awaited) is not None:
+        summary, clauses = ("it needs ", other, ", which is not ready"), [summary]
         pending = view_of(case.state, case.manifests_at, other).pending
         if pending:
             clauses.append(
-                (other, " lacks a node for ", *join_first_few((Ref.parse(pod.subject),) for pod in pending))
+                (other, " has no node for ", *join_first_few((Ref.parse(pod.subject),) for pod in pending))
             )
         remedies = (Remedy(kind=Fix.ASK_ABOUT, phrase=("ask why ", other, " has not started")),)
-    summary: Phrase = ("its controller waits",) if other is None else ("it waits for ", other)
     refusal = status.said and parse_creation_refusal(status.said)
     if status.is_fault:
-        summary = ("its controller reports a fault",)
         remedies = (_fault_remedy(case, case.job.parts[0], status.said),)
     return Finding(
         code="controller.reportsFault" if status.is_fault else Code.CONTROLLER_WAITS,
@@ -121,12 +122,12 @@ def _refusal_instead_of_unreadiness(case: Case) -> Finding | None:
         return None
     if (complaint := current_complaint_of_controller(case)) is None:
         return None
-    clause, said = complaint
+    cause, said = complaint
     return Finding(
         code=Code.CONTROLLER_WARNS,
         status=Effect.BLOCKS,
-        summary=("its Pods run, but its controller reports a fault",),
-        clauses=(clause,),
+        summary=cause,
+        clauses=(("its Pods are running",),),
         said=said,
         remedies=(_fault_remedy(case, case.job.parts[0], said),),
     )
@@ -139,13 +140,13 @@ def _not_ready_finding(case: Case, status: OperatorStatus) -> Finding:
         if probe
         else ()
     )
-    when = remedy_prefix_unless_stalled(case, probe and probe[1], "if the probe goes on failing, ")
+    when = remedy_prefix_unless_stalled(case, probe and probe[1], "if the probe keeps failing, ")
     remedy = Remedy(kind=Fix.FIX_PROBE, phrase=(f"{when}correct the probe or the image",), commands=commands)
     return Finding(
         code=Code.CONTROLLER_NOT_READY,
         status=Effect.WAITS,
-        summary=("its Pods run, but it is not ready",),
-        clauses=((status.meaning,), *(probe[:1] if probe else ())),
+        summary=("its Pods are running, but ", *(probe[0] if probe else ("it is not ready",))),
+        clauses=((status.meaning,),),
         said=probe[1] if probe else status.said,
         remedies=(remedy,) if probe else (),
     )
@@ -186,7 +187,7 @@ class SchedulingBlockedConditionCheck(Check):
 
     def _finding_of_condition(self, case: Case, part: JobPart, said: Quoted) -> Finding:
         if said.reason in _NOT_FOUND:
-            fault = "its Workload, or the template in it, is missing"
+            fault = "its Workload or the PodGroup template in that Workload is missing"
             helps = "create what the message names, or correct the annotations of the Job"
         else:
             fault = "its Workload or PodGroup does not match it"
@@ -252,25 +253,22 @@ class GenericControllerFaultCheck(Check):
                 and facts.operator_status is not None
                 and facts.reports_progress(OperatorProgress.WAITS)
             ):
-                yield _reported_fault_finding(
-                    case, part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
-                )
+                cause = (part.ref, f" is not progressing because {facts.operator_status.meaning}")
+                yield _reported_fault_finding(case, part, cause, facts.operator_status.said)
                 return
         if (warning := newest_warning_since_last_pod(case, parts)) is not None and not case.cached(
             enough_pods_run
         ):
             said, part = warning
-            yield _reported_fault_finding(
-                case, part, (part.ref, f" has the warning {said.reason}, and no Pod was created since"), said
-            )
+            cause = (*describe_warning(said, part.ref), ", and no Pod has been created since")
+            yield _reported_fault_finding(case, part, cause, said)
 
 
-def _reported_fault_finding(case: Case, part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:
+def _reported_fault_finding(case: Case, part: JobPart, cause: Phrase, said: Quoted | None) -> Finding:
     return Finding(
         code="controller.reportsFault",
         status=Effect.BLOCKS,
-        summary=("the controller of ", part.ref, " reports a fault"),
-        clauses=(clause,),
+        summary=cause,
         said=said,
         remedies=(_fault_remedy(case, part, said),),
     )
@@ -315,8 +313,8 @@ class ControllerWarningEventCheck(Check):
                 code="controller.note",
                 status=Effect.CLEARED,
                 topic=Topic.NOTE,
-                summary=("its controller could not create something that it may need",),
-                clauses=((part.ref, f" had the warning {said.reason} at {rfc3339(said.last)}"),),
+                summary=("its controller could not create an object that the job may need",),
+                clauses=((*describe_warning(said, part.ref), f" at {rfc3339(said.last)}"),),
                 said=said,
                 ends_with=(Code.CONTROLLER_WARNS,),
             )
@@ -338,8 +336,8 @@ def _controller_warning_finding(said: Quoted, part: JobPart) -> Finding:
     return Finding(
         code=Code.CONTROLLER_WARNS,
         status=Effect.WAITS,
-        summary=("its controller warns",),
-        clauses=((part.ref, f" has the warning {said.reason}, which is newer than all its Pods"),),
+        summary=describe_warning(said, part.ref),
+        clauses=(("that warning is newer than all its Pods",),),
         said=said,
         results_from=tuple(stage for stage in Stage if stage is not Stage.CONTROLLER),
     )

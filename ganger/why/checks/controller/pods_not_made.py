@@ -1,18 +1,18 @@
 """A job lacks Pods: its controller has not made them, or no operator serves its kind."""
 
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
-from ganger.domain.kube.wording import by_count, count_noun, its_pods_clause
+from ganger.domain.kube.wording import by_count, count_noun, first_few, its_pods_clause
 from ganger.domain.state.gpu.job_records import LONGEST_JOB_BACKOFF_US
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.interpreting.workloads.jobs.reader import JobPart, is_active, role_index
+from ganger.interpreting.workloads.jobs.reader import JobPart, PodRole, is_active, role_index
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.why.case.case import Case
@@ -49,6 +49,8 @@ from ganger.why.checks.common.program_logs import (
 )
 from ganger.why.checks.controller.creation_delays import expected_delay
 
+_MOST_ROLES: Final = 2
+
 
 class PodsNotCreatedCheck(Check):
     """The controller of a job has not made all Pods that it needs, and no other check knows why.
@@ -78,12 +80,9 @@ class PodsNotCreatedCheck(Check):
                 return
         missing = sum(role.number for role in job.missing)
         creator = _creator_of_missing_pods(case)
-        roles = ", ".join(count_noun(role.number, f"{role.name} Pod") for role in job.missing)
-        lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else count_noun(missing, "Pod")
-        summary = (
-            f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'does', 'do')} not exist",
-        )
-        not_made = (f"{creator.name} has not created {lacks}",)
+        pods = its_pods_clause(missing, job.wanted or 0)
+        has_roles = top.facts is not None and len(top.facts.roles) > 1
+        not_made = (f"{creator.name} has not created {_count_by_role(job.missing) if has_roles else pods}",)
         if complaint := current_complaint_of_controller(case):
             reports, said = complaint
             heed = replace(
@@ -92,8 +91,8 @@ class PodsNotCreatedCheck(Check):
             yield Finding(
                 code=Code.CONTROLLER_WARNS,
                 status=Effect.BLOCKS,
-                summary=summary,
-                clauses=(not_made, reports),
+                summary=reports,
+                clauses=(not_made,),
                 said=said,
                 remedies=(heed_message_or_read_log(case, Stage.CONTROLLER, said, heed),),
             )
@@ -101,24 +100,26 @@ class PodsNotCreatedCheck(Check):
         warning, _ = newest_warning(case) or (None, None)
         if leaving := [(Ref.parse(pod.subject),) for pod in job.pods if pod.deletion and not pod.terminal]:
             names = join_first_few(leaving)
-            are = f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'is', 'are')} terminating"
+            terminating = (f"{pods} {by_count(missing, 'is', 'are')} terminating",)
+            waits = (f"{creator.name} may be waiting for ", *names, " to terminate")
             yield Finding(
                 code=Code.CONTROLLER_PODS_NOT_MADE,
                 status=Effect.WAITS,
-                summary=(are,) if len(leaving) >= missing else summary,
-                clauses=(not_made, ("it may wait for the end of ", *names)),
+                summary=terminating if len(leaving) >= missing else not_made,
+                clauses=(waits,),
                 said=warning,
                 remedies=(Remedy(kind=Fix.WAIT, phrase=("wait until the kubelet has stopped ", *names)),),
             )
             return
         finding = Finding(
-            code=Code.CONTROLLER_PODS_NOT_MADE,
-            status=Effect.BLOCKS,
-            summary=summary,
-            clauses=(not_made,),
-            said=warning,
+            code=Code.CONTROLLER_PODS_NOT_MADE, status=Effect.BLOCKS, summary=not_made, said=warning
         )
         yield _explain_missing_pods(case, finding, creator)
+
+
+def _count_by_role(roles: Sequence[PodRole]) -> str:
+    counts = [count_noun(role.number, f"{role.name} Pod") for role in roles]
+    return " and ".join(counts) if len(counts) <= _MOST_ROLES else first_few(counts, _MOST_ROLES)
 
 
 class _Creator(NamedTuple):
@@ -147,17 +148,17 @@ def _explain_missing_pods(case: Case, finding: Finding, creator: _Creator) -> Fi
     if creator.pod is not None:
         return _with_own_creator(finding, creator.pod, delay)
     if delay is not None:
-        waiting = replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, (delay,)))
+        waiting = replace(finding, status=Effect.WAITS, summary=(delay,), clauses=finding.facts)
         if (probe := last_readiness_failure(case)) is None:
             return waiting
-        return replace(waiting, clauses=(*waiting.clauses, probe[0]), said=probe[1])
+        return replace(waiting, clauses=(probe[0], *waiting.clauses), said=probe[1])
     controller = component_for_stage(case, Stage.CONTROLLER)
-    clauses = (*finding.clauses, *_controller_progress_clauses(case))
+    clauses = tuple(_controller_progress_clauses(case))
     if not _is_starting(case):
         check = check_program_runs_remedy(case, controller)
         finding = with_operator_diagnosis(case, replace(finding, clauses=clauses, remedies=(check,)))
-        return finding if finding.clauses[1:] else _without_known_cause(case, finding)
-    starting = ("it is starting: its last progress was at most 5 minutes ago",)
+        return finding if finding.clauses else _without_known_cause(case, finding)
+    starting = ("it seems to be starting, because it made progress in the last 5 minutes",)
     check = check_program_runs_remedy(case, controller, remedy_prefix_unless_stalled(case))
     finding = replace(finding, status=Effect.WAITS, clauses=(*clauses, starting), remedies=(check,))
     return with_operator_diagnosis(case, finding) if is_untouched_by_controller(case) else finding
@@ -165,9 +166,9 @@ def _explain_missing_pods(case: Case, finding: Finding, creator: _Creator) -> Fi
 
 def _with_own_creator(finding: Finding, pod: Ref, delay: str | None) -> Finding:
     """Point to the job's own Pod that creates the others. The operator has done its part."""
-    phrase = ("if that lasts, " if delay else "", "read in the log of ", pod, " why it creates no Pods")
+    phrase = ("if that lasts, " if delay else "", "read the log of ", pod, " to see why it creates no Pods")
     read_log = Remedy(kind=Fix.READ_LOGS, phrase=phrase, commands=(kubectl_logs_command(pod),))
-    why: Phrase = (delay,) if delay else (pod, " has run for more than 5 minutes")
+    why: Phrase = (delay,) if delay else (pod, " has been running for more than 5 minutes")
     status = Effect.WAITS if delay else Effect.BLOCKS
     return replace(finding, status=status, clauses=(*finding.clauses, why), remedies=(read_log,))
 
@@ -180,7 +181,7 @@ def _is_starting(case: Case) -> bool:
 
 def _without_known_cause(case: Case, finding: Finding) -> Finding:
     """A started Job may be in backoff for preempted Pods. Once these are gone, no object shows that."""
-    clauses = (*finding.clauses, ("ganger finds no cause in what it has read",))
+    clauses = (*finding.clauses, ("ganger found no cause in the objects that it read",))
     jobs = (part.manifest or {} for part in case.job.parts if isinstance(part.reader, BatchJobReader))
     if not any((each.get("status") or {}).get("startTime") for each in jobs):
         return replace(finding, clauses=clauses)
@@ -200,31 +201,32 @@ def _controller_progress_clauses(case: Case) -> list[Phrase]:
         return [(top.ref, " has no status, so no controller seems to have handled it")]
     group = top.reader.makes_first if top.reader else ""
     if group and not case.job.groups and not case.job.pods:
-        return [(f"it creates Pods only for a {group}, and the job has none, or that was not read",)]
+        return [(f"its controller needs a {group} to create Pods, and it has none or that was not read",)]
     return []
 
 
 def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
     queue = local_queue_name(part, case.job.parts[0])
     waits: Phrase = ("it is suspended until Kueue admits it", f" through LocalQueue {queue}" if queue else "")
+    summary: Phrase
+    clauses = [waits]
     remedies: tuple[Remedy, ...] = ()
     if is_workload_admitted(case):
         which = "it" if part is case.job.parts[0] else part.ref
-        clauses: list[Phrase] = [("Kueue has admitted it, but has not resumed ", which)]
-        refusal = ": a webhook may refuse its update of the job"
-        remedies = (read_program_log_remedy(case, KUEUE, remedy_prefix_unless_stalled(case), refusal),)
+        summary, clauses = ("Kueue has admitted it, but has not resumed ", which), []
+        rejection = ", because a webhook may be rejecting its update of the job"
+        remedies = (read_program_log_remedy(case, KUEUE, remedy_prefix_unless_stalled(case), rejection),)
     elif case.job.groups:
-        clauses = [waits, ("Kueue has not resumed it yet",)]
+        summary, clauses = waits, []
     elif is_reason_forbidden(case, Stage.QUEUE):
-        clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
+        summary, clauses = waits, [("Kueue gives its reason in a Workload, and none was read for this job",)]
     elif case.has_read_kind(KUEUE_WORKLOAD):
-        clauses = [waits, ("Kueue has created no Workload for it",)]
+        summary = ("Kueue has created no Workload for it",)
         remedies = (check_program_runs_remedy(case, KUEUE, remedy_prefix_unless_stalled(case)),)
         places = {key.partition("/")[0] for key in case.state.read_objects.get(KUEUE_WORKLOAD.name, ())}
         if places and case.ref.namespace not in places and time_without_progress_us(case):
-            clauses.append(
-                ("it has Workloads only in other namespaces, so it may not manage this namespace",)
-            )
+            summary = (*summary, f", and may not manage namespace {case.ref.namespace}")
+            clauses.append(("only other namespaces have Workloads",))
             compare = (
                 f"compare the labels of Namespace {case.ref.namespace} with managedJobsNamespaceSelector"
             )
@@ -238,15 +240,15 @@ def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
             )
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
+        summary = waits
         clauses = [
-            waits,
-            ("Kueue has created no Workload for it, or that was not read",),
-            (f"save them with `{save}`",),
+            ("Kueue has created no Workload for it, or its Workload was not read",),
+            (f"save the Workloads with `{save}`",),
         ]
     return Finding(
         code=Code.CONTROLLER_NOT_RESUMED,
         status=Effect.WAITS,
-        summary=("it waits for Kueue",),
+        summary=summary,
         clauses=tuple(clauses),
         remedies=remedies,
     )
@@ -301,25 +303,22 @@ class GenericJobWithoutPodsCheck(Check):
             finding = Finding(
                 code=Code.CONTROLLER_NO_STATUS,
                 status=Effect.BLOCKS,
-                summary=("no controller has handled it",),
-                clauses=((top.ref, " has no status and no Pod"),),
+                summary=("no controller has given it a status or a Pod",),
                 remedies=(
                     kubectl_describe_remedy(
-                        top, f"check that {controller} runs, and watches namespace {place}"
+                        top, f"check that {controller} is running and watches namespace {place}"
                     ),
                 ),
             )
             yield with_operator_diagnosis(case, finding)
             return
+        pods = "all its Pods have finished" if case.job.pods else "it has no Pod"
         finding = Finding(
             code=Code.CONTROLLER_NO_PODS,
             status=Effect.UNKNOWN,
-            summary=("all its Pods have ended" if case.job.pods else "it has no Pod",),
-            clauses=(
-                ("it is suspended until its queue admits it",)
-                if top.facts.suspended
-                else ("the status of ", top.ref, " does not tell ganger whether it wants a new Pod"),
-            ),
+            summary=("it is suspended until its queue admits it",)
+            if top.facts.suspended
+            else (f"{pods}, and ganger cannot tell from its status whether it needs a new one",),
             said=None if top.facts.operator_status is None else top.facts.operator_status.said,
             not_judged=(top.ref.kind,),
             remedies=(kubectl_describe_remedy(top, "read its status"),),

@@ -36,18 +36,17 @@ class StrayPodsCheck(Check):
         if pending := sum(pod.node is None for pod in stray):
             surplus += f", of which {pending} {by_count(pending, 'is', 'are')} pending"
         upgrade: Phrase = (
-            "use Kubernetes 1.27 or newer, or 1.26 with the feature gate StatefulSetStartOrdinal; ",
-            "then create ",
+            "use Kubernetes 1.27 or newer, or 1.26 with the feature gate StatefulSetStartOrdinal, ",
+            "and then create ",
             top.ref,
             " again",
         )
         yield Finding(
             code=Code.CONTROLLER_STRAY_PODS,
             status=Effect.BLOCKS,
-            summary=("its controller takes workers for leaders",),
+            summary=("the API server dropped ordinals.start from the StatefulSet of its workers",),
             clauses=(
-                ("the API server has dropped ordinals.start from the StatefulSet of its workers",),
-                ("so ", first, " has the worker index 0, which marks a leader"),
+                (first, " has the worker index 0, so its controller mistakes it for a leader"),
                 (surplus,),
             ),
             remedies=(Remedy(kind=Fix.CONFIGURE, phrase=upgrade),),

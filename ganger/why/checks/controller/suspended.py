@@ -58,16 +58,15 @@ class SuspendedCheck(Check):
         assert part.reader is not None
         can_be_queued = part.reader.can_be_queued
         can_test = case.job.wanted is not None or not has_generic_status(part)  # else its Pods are not known
-        no_queue: list[Phrase] = [("no queue is known that would resume it",)] if can_be_queued else []
+        no_queue: list[Phrase] = [("ganger knows of no queue that would resume it",)] if can_be_queued else []
         if is_queued:
             no_queue = [("Kueue has admitted ", case.job.parts[0].ref, ", and resumes only that object")]
+        who: Phrase = ("it is",) if is_top else (*names, by_count(len(suspended), " is", " are"))
         yield Finding(
             code=Code.CONTROLLER_SUSPENDED if is_top else "controller.childSuspended",
             status=Effect.BLOCKS,
-            summary=("it is suspended",)
-            if is_top
-            else (*names, by_count(len(suspended), " is", " are"), " suspended"),
-            clauses=((f"{format_path(path)} is true in ", *names), *no_queue),
+            summary=(*who, f" suspended ({format_path(path)} is true)"),
+            clauses=tuple(no_queue),
             remedies=(
                 replace(
                     remedy,
@@ -102,8 +101,7 @@ class ScaledToZeroCheck(Check):
             code=Code.CONTROLLER_SCALED_TO_ZERO,
             status=Effect.BLOCKS if facts.zero[-1] == "parallelism" else Effect.CLEARED,
             topic=Topic.NOTE,
-            summary=("it is scaled to zero",),
-            clauses=((f"{field} of ", top.ref, " is 0, so it wants no Pod"),),
+            summary=(f"it is scaled to zero ({field} is 0)",),
             remedies=(
                 set_field_remedy(
                     Fix.SCALE, (f"set {field} of ", top.ref, " to 1"), top, facts.zero, old=0, new=1

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
+from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.quantities import to_milli
@@ -50,14 +51,16 @@ class InvalidTemplateCheck(TemplateCheck):
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         if (name := find_long_set_name(case.job.parts, pods.role)) and name.is_certain:
             shorter = f"with a name that is at least {count_noun(name.excess, 'character')} shorter"
-            yield Objection(((name.clause,),), (resubmit_remedy(case, shorter),))
+            yield Objection((name.cause,), (resubmit_remedy(case, shorter),), details=((name.rule,),))
         if not (faults := _pod_spec_errors(pods.spec)):
             return
         if defaults := list(_low_default_limit_objections(case, pods)):
             yield from defaults
         else:
             yield Objection(
-                tuple((fault,) for fault in faults), (resubmit_remedy(case, "with a valid template"),)
+                (f"{faults[0].field} in its Pod template is invalid",),
+                (resubmit_remedy(case, "with a valid template"),),
+                details=tuple((str(fault),) for fault in faults),
             )
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
@@ -68,15 +71,13 @@ class InvalidTemplateCheck(TemplateCheck):
             and case.has_read_kind(LIMIT_RANGE)
         ):
             return None
-        return Objection(
-            ((f"{field} of a Pod is invalid",),), (resubmit_remedy(case, "with a valid template"),)
-        )
+        return Objection((f"{field} of a Pod is invalid",), (resubmit_remedy(case, "with a valid template"),))
 
 
-def _pod_spec_errors(spec: Json) -> list[str]:
+def _pod_spec_errors(spec: Json) -> list[FieldError]:
     pod = decode_pod_spec(spec)
     set_defaults(pod)
-    return [str(fault) for fault in pod_faults(pod) if _VALIDATED_FIELDS.match(fault.field)]
+    return [fault for fault in pod_faults(pod) if _VALIDATED_FIELDS.match(fault.field)]
 
 
 def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Objection]:
@@ -92,12 +93,12 @@ def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Obj
                 continue
             if to_milli(limit := limit_range_defaults(giver, "limits")[resource]) < to_milli(request):
                 ref = Ref(LIMIT_RANGE.name, case.ref.namespace, giver["metadata"]["name"])
-                clauses = (
-                    (f"container {container.get('name')} requests {request} {resource} and sets no limit",),
-                    (ref, f" gives it the limit {limit}, which is below the request"),
-                )
+                who = f"container {container.get('name')}"
+                below = f"below the {request} {resource} that {who} requests"
                 yield Objection(
-                    clauses, (_limit_equals_request_remedy(case, resource), delete_policy_remedy(ref))
+                    (ref, f" sets a default {resource} limit of {limit}, {below}"),
+                    (_limit_equals_request_remedy(case, resource), delete_policy_remedy(ref)),
+                    details=((f"{who} sets no {resource} limit of its own",),),
                 )
 
 
@@ -128,11 +129,8 @@ class PriorityMismatchCheck(TemplateCheck):
             giver = ("the default ", *giver)
         for field, computed in (("priority", facts.value), ("preemptionPolicy", facts.preemption_policy)):
             if (given := pods.spec.get(field)) not in (None, computed):
-                clauses = (
-                    (f"the template sets {field} {given}",),
-                    (*giver, f" has {computed}; they must be equal"),
-                )
-                yield Objection(clauses, (_drop_field_remedy(case, field),))
+                cause = (f"its Pod template sets {field} to {given}, but ", *giver, f" requires {computed}")
+                yield Objection(cause, (_drop_field_remedy(case, field),))
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         field = "priority" if refusal.words["what"] == "priority" else "preemptionPolicy"
@@ -140,7 +138,8 @@ class PriorityMismatchCheck(TemplateCheck):
         if are_templates_readable(case) and not (is_set and never_read_kinds(case.state, PRIORITY_CLASS)):
             return None
         return Objection(
-            ((f"{field} of a Pod is not that of its PriorityClass",),), (_drop_field_remedy(case, field),)
+            (f"the {field} of a Pod differs from that of its PriorityClass",),
+            (_drop_field_remedy(case, field),),
         )
 
 

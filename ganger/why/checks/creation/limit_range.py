@@ -46,8 +46,11 @@ class OutsideLimitRangeCheck(TemplateCheck):
             ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
             for broken in broken_bounds(pods.spec, limit_range):
                 yield Objection(
-                    _violated_bound_clauses(ref, broken),
-                    (resubmit_remedy(case, "within these bounds"), relax_bound_remedy(ref, broken)),
+                    _describe_violated_bound(ref, broken),
+                    (
+                        resubmit_remedy(case, "within the bounds of the LimitRange"),
+                        relax_bound_remedy(ref, broken),
+                    ),
                 )
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
@@ -57,25 +60,26 @@ class OutsideLimitRangeCheck(TemplateCheck):
             return None
         what = refusal.words.get("what", "resources")
         return Objection(
-            ((f"a LimitRange does not allow the {what} of a Pod",),),
+            (f"a LimitRange does not allow the {what} of a Pod",),
             (resubmit_remedy(case, "within its bounds"),),
         )
 
 
-def _violated_bound_clauses(ref: Ref, broken: BrokenBound) -> tuple[Phrase, Phrase]:
+def _describe_violated_bound(ref: Ref, broken: BrokenBound) -> Phrase:
     scope = "Pod" if broken.container is None else "container"
     who = "the Pod" if broken.container is None else f"container {broken.container}"
     rule = {
-        "min": f"at least {broken.bound} {broken.resource}",
-        "max": f"at most {broken.bound} {broken.resource}",
-    }.get(broken.rule, f"a {broken.resource} limit of at most {broken.bound} times the request")
-    if broken.amount is None:
-        has = f"no {broken.side}.{broken.resource}"
+        "min": f"requires at least {broken.bound} {broken.resource}",
+        "max": f"allows at most {broken.bound} {broken.resource}",
+    }.get(broken.rule, f"allows a {broken.resource} limit of at most {broken.bound} times the request")
+    value = _format_actual_value(broken)
+    if value is None:
+        actual = f"sets no {broken.side}.{broken.resource}"
     elif broken.rule in ("min", "max"):
-        has = f"{broken.side}.{broken.resource} {_format_actual_value(broken)}"
+        actual = f"requests {value}" if broken.side == "requests" else f"has a limit of {value}"
     else:
-        has = f"a ratio of {_format_actual_value(broken)}"
-    return (ref, f" allows each {scope} {rule}"), (f"{who} has {has}",)
+        actual = f"has a ratio of {value}"
+    return ref, f" {rule} per {scope}, but {who} {actual}"
 
 
 def _format_actual_value(broken: BrokenBound) -> str | None:

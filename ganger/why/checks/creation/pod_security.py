@@ -45,11 +45,12 @@ class PodSecurityCheck(TemplateCheck):
             remedy = resubmit_remedy(case, f"so that it meets the level {level}")
             if set(violated) <= set(_HOST_NAMESPACE_FIELDS):
                 remedy = resubmit_remedy(case, f"without {first_few(violated)}", change)
-            clauses = (_enforced_level_clause(case, level), (f"it forbids {first_few(violated)}",))
+            forbidden, *others = violated
             yield Objection(
-                clauses,
+                (*_enforced_level_clause(case, level), f", which forbids {forbidden}"),
                 (remedy, _lower_security_level_remedy(case, pod_security_violations(pods.spec, "baseline"))),
                 level,
+                details=((f"that level also forbids {first_few(others)}",),) if others else (),
             )
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
@@ -60,7 +61,8 @@ class PodSecurityCheck(TemplateCheck):
         ):
             return None  # the template was the cause, and the copy has another one
         remedy = resubmit_remedy(case, f"so that it meets the level {refusal.name}")
-        return Objection((_enforced_level_clause(case, refusal.name), ("a Pod does not meet it",)), (remedy,))
+        cause = (*_enforced_level_clause(case, refusal.name), ", which a Pod does not meet")
+        return Objection(cause, (remedy,))
 
 
 def _enforced_level(case: Case) -> str | None:
@@ -84,7 +86,7 @@ def _lower_security_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
 
     return Remedy(
         kind=Fix.CHANGE_POD_SECURITY,
-        phrase=("lower the level of ", ref, f" to {level}, for all of its Pods"),
+        phrase=("lower the Pod Security level of ", ref, f" to {level}, for all of its Pods"),
         edits=(ChangeObject(ref.kind, ref.key, set_enforce_label),)
         if record_of(case.state, ref.kind, ref.key)
         else (),

@@ -50,6 +50,8 @@ from ganger.why.checks.creation.template_check import (
 )
 
 _OBJECT_COUNT_PREFIXES: Final = ("count/", "services", "secrets", "configmaps")
+QUOTA_EXCEEDED: Final = ("it would exceed a ResourceQuota",)
+"""The cause, until `with_quota_rows` gives its figures."""
 
 
 class QuotaGap(NamedTuple):
@@ -204,7 +206,7 @@ def _quota_exceeded_finding(
     def frees_enough_quota(ended: Collection[Ref]) -> bool:
         return all(row.fits_without(ended) for row in rows)
 
-    objection = Objection((), (raise_quotas_remedy(gaps),))
+    objection = Objection(QUOTA_EXCEEDED, (raise_quotas_remedy(gaps),))
     finding = creation_refused_finding(
         case, Code.CREATION_QUOTA_EXCEEDED, count, [objection], refusal, agrees=agrees
     )
@@ -224,14 +226,14 @@ def _quota_exceeded_finding(
         can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for each in finding.remedies)
         in_the_way = minimal_subset(jobs, frees_enough_quota) if case.level and not can_wait else ()
         return replace(finding, remedies=(*finding.remedies, *_remove_pods_remedies(in_the_way, users)))
-    leaving = ("Pods that are being deleted will free enough",)
+    leaving = ("Pods that are being deleted will free enough quota",)
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
 
 
 def with_quota_rows(refused: Finding, rows: Sequence[QuotaRow], *, runs_in_turn: bool = False) -> Finding:
     """Return a finding that leads with the figures of `rows`, and then says what cannot be created."""
     shortage = QuotaShortage(rows=deciding_rows(rows), runs_in_turn=runs_in_turn)
-    return replace(refused, clauses=(refused.summary,)).with_shortage(shortage)
+    return refused.with_shortage(shortage)
 
 
 def _quota_gaps(
@@ -265,7 +267,7 @@ def _quota_finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
         kind=Fix.RAISE_QUOTA, phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
     )
     finding = creation_refused_finding(
-        case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection((), (remedy,))], refusal
+        case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection(("it would exceed ", quota), (remedy,))], refusal
     )
     if rows:
         finding = with_quota_rows(finding, rows)
@@ -385,8 +387,8 @@ class QuotaRequiresResourcesCheck(TemplateCheck):
 
 def _unset_resources_objection(case: Case, name: str, what: str, who: str) -> Objection:
     quota = Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
-    clauses = ((quota, f" counts {what}, so each container must set it"), (f"{who} does not",))
+    cause = (quota, f" requires each container to set {what}, but {who} does not")
     remedies = [resubmit_remedy(case, f"with {what} in each container")]
     if case.get(RESOURCE_QUOTA, name) is not None:
         remedies.append(delete_policy_remedy(quota))
-    return Objection(clauses, tuple(remedies), name)
+    return Objection(cause, tuple(remedies), name)

@@ -23,16 +23,22 @@ from ganger.why.case.case import Case
 from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.check import Check
 
-_MOST_CLAUSES: Final = 4
+_MOST_CLAUSES: Final = 3
 
 
 class Objection(NamedTuple):
-    """A reason why the API server refuses a template's Pods. `name` is the object or level to blame."""
+    """A cause for which the API server rejects a template's Pods.
 
-    clauses: tuple[Phrase, ...]
+    `cause` can be the summary of a finding, and `details` are further facts. `name` is the object or level to
+    blame. With `states_effect`, these sentences already say what is rejected.
+    """
+
+    cause: Phrase
     remedies: tuple[Remedy, ...] = ()
     name: str = ""
     absent: tuple[str, ...] = ()
+    details: tuple[Phrase, ...] = ()
+    states_effect: bool = False
 
 
 class CreationCheck(Check):
@@ -89,16 +95,22 @@ def creation_refused_finding(
     *,
     agrees: bool | None = None,
 ) -> Finding:
-    """Return the finding that `count` Pods cannot be created. `count` is None if only an Event shows it."""
-    clauses = list(dict.fromkeys(clause for each in objections for clause in each.clauses))
+    """Return the finding that `count` Pods cannot be created. `count` is None if only an Event shows it.
+
+    The cause of the first objection is the summary.
+    """
+    summary, *clauses = dict.fromkeys(fact for each in objections for fact in (each.cause, *each.details))
     if len(clauses) > _MOST_CLAUSES:
-        clauses[_MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - _MOST_CLAUSES + 1} more reasons",)]
+        clauses[_MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - _MOST_CLAUSES + 1} more causes",)]
+    is_deferred = is_creation_deferred(case, refusal)
+    if not objections[0].states_effect:
+        clauses.append(_rejected_pods_clause(case, count, is_deferred=is_deferred))
     remedies = {remedy.phrase: remedy for each in objections for remedy in each.remedies}
     wake = _trigger_reconcile_commands(case) if refusal else ()
     return Finding(
         code=code,
-        status=Effect.WOULD_BLOCK if is_creation_deferred(case, refusal) else Effect.BLOCKS,
-        summary=(f"{_describe_refused_pods(case, count)} cannot be created",),
+        status=Effect.WOULD_BLOCK if is_deferred else Effect.BLOCKS,
+        summary=summary,
         clauses=tuple(clauses),
         said=None if refusal is None else refusal.said,
         agrees=agrees,
@@ -115,16 +127,16 @@ def awaits_controller_retry_findings(case: Case, refusal: CreationRefusal) -> It
     if case.forked_at is None and case.job.missing and not is_creation_deferred(case, refusal):
         wake = Remedy(
             kind=Fix.RETRY,
-            phrase=("make its controller try at once",),
+            phrase=("make its controller retry now",),
             commands=_trigger_reconcile_commands(case),
         )
         yield Finding(
             code=refusal.code,
             status=Effect.WAITS,
-            summary=("its controller has to try again to create its Pods",),
+            summary=("its controller has not yet tried again to create its Pods after a rejection",),
             clauses=(
-                ("a Pod was refused, but the objects do not show that cause now",),
-                ("if it is refused again, look for a webhook that changes the Pods",),
+                ("the objects no longer show the cause of that rejection",),
+                ("if a Pod is rejected again, look for a webhook that changes the Pods",),
             ),
             said=refusal.said,
             remedies=(wake,) if wake.commands else (),
@@ -177,7 +189,14 @@ def is_creation_deferred(case: Case, refusal: CreationRefusal | None) -> bool:
     return any(each.suspended for each in facts) or case.refusal is not None
 
 
-def _describe_refused_pods(case: Case, count: int | None) -> str:
+def _rejected_pods_clause(case: Case, count: int | None, *, is_deferred: bool) -> Phrase:
+    rejects = "would reject" if is_deferred else "rejects"
+    they = "it" if count and case.job.wanted and min(count, case.job.wanted) == 1 else "they"
+    return (f"the API server {rejects} {describe_rejected_pods(case, count)}, so {they} cannot be created",)
+
+
+def describe_rejected_pods(case: Case, count: int | None = None) -> str:
+    """Return words such as `2 of its 4 Pods`, or `its Pods` if their number is not known."""
     wanted = case.job.wanted
     if count is None or wanted is None:
         return "some of its Pods" if case.job.pods else "its Pods"

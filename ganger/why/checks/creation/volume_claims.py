@@ -1,15 +1,14 @@
 """A ResourceQuota or a LimitRange refuses the PersistentVolumeClaims that are made for the missing Pods."""
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
-from msgspec.structs import replace
-
-from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.resources import to_quantity
 from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name
 from ganger.interpreting.creation.quotas import hard_limits
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.findings.finding import Finding, Remedy
 from ganger.interpreting.workloads.creation.claim_limits import (
     NewClaims,
     claims_for_missing_pods,
@@ -22,13 +21,20 @@ from ganger.interpreting.workloads.creation.missing_pods import spare_pod_count
 from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.limit_range import relax_bound_remedy
-from ganger.why.checks.creation.resource_quota import QuotaGap, raise_quotas_remedy, with_quota_rows
+from ganger.why.checks.creation.resource_quota import (
+    QUOTA_EXCEEDED,
+    QuotaGap,
+    raise_quotas_remedy,
+    with_quota_rows,
+)
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
     creation_refused_finding,
     pods_to_create,
 )
+
+_EFFECT: Final = ("the PersistentVolumeClaims of its Pods cannot be created",)
 
 
 class VolumeClaimsRefusedCheck(CreationCheck):
@@ -48,15 +54,15 @@ class VolumeClaimsRefusedCheck(CreationCheck):
             return
         quota_code, limit_range_code = self.codes
         if gaps := _quota_gaps(case, claims):
-            finding = _claims_refused_finding(case, quota_code, [Objection((), (raise_quotas_remedy(gaps),))])
+            objection = _objection_to_claims(QUOTA_EXCEEDED, raise_quotas_remedy(gaps))
+            finding = creation_refused_finding(case, quota_code, None, [objection], None)
             yield with_quota_rows(finding, [gap.as_row() for gap in gaps])
         if objections := list(_limit_range_objections(case, claims)):
-            yield _claims_refused_finding(case, limit_range_code, objections)
+            yield creation_refused_finding(case, limit_range_code, None, objections, None)
 
 
-def _claims_refused_finding(case: Case, code: str, objections: Sequence[Objection]) -> Finding:
-    summary = ("the PersistentVolumeClaims of its Pods cannot be created",)
-    return replace(creation_refused_finding(case, code, None, objections, None), summary=summary)
+def _objection_to_claims(cause: Phrase, remedy: Remedy) -> Objection:
+    return Objection(cause, (remedy,), details=(_EFFECT,), states_effect=True)
 
 
 def _quota_gaps(case: Case, claims: Sequence[NewClaims]) -> list[QuotaGap]:
@@ -76,6 +82,7 @@ def _limit_range_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator
         ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
         for volume, _, request in (each for each in claims if each.number > spare_pod_count(case.job)):
             for broken in violated_limit_range_bounds(request.size, limit_range):
-                allows = f" allows each claim at {'least' if broken.rule == 'min' else 'most'} {broken.bound}"
-                asks = f"volume {volume} requests {to_quantity(broken.resource, request.size)}"
-                yield Objection(((ref, allows), (asks,)), (relax_bound_remedy(ref, broken),))
+                rule = "requires at least" if broken.rule == "min" else "allows at most"
+                requests = f"volume {volume} requests {to_quantity(broken.resource, request.size)}"
+                cause = (ref, f" {rule} {broken.bound} per claim, but {requests}")
+                yield _objection_to_claims(cause, relax_bound_remedy(ref, broken))

@@ -1,12 +1,13 @@
 """Refusals that ganger cannot judge itself: by a webhook, by an admission policy, or in unknown words."""
 
+import re
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
 from ganger.interpreting.workloads.creation.refusals import CreationRefusal
 from ganger.interpreting.workloads.jobs.readers.job_set import FOLLOWERS, is_follower_pod_refusal
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
@@ -28,9 +29,12 @@ from ganger.why.checks.creation.template_check import (
     Objection,
     awaits_controller_retry_findings,
     creation_refused_finding,
+    describe_rejected_pods,
     pods_to_create,
     resubmit_remedy,
 )
+
+_INVALID_OBJECT: Final = re.compile(r'(?P<kind>[A-Z]\w*)[\w.]* "[^"]*" is invalid: \[?(?P<field>[\w.\[\]]+):')
 
 
 class RefusedByWebhookCheck(CreationCheck):
@@ -61,8 +65,7 @@ class RefusedByWebhookCheck(CreationCheck):
                 yield Finding(
                     code=refusal.code,
                     status=Effect.WAITS,
-                    summary=("its other Pods are not created yet",),
-                    clauses=((FOLLOWERS,),),
+                    summary=(FOLLOWERS,),
                     results_from=(Stage.SCHEDULING,),
                 )
         elif is_refuser_gone(case, refusal):
@@ -84,23 +87,21 @@ def _follower_objection(case: Case, refusal: CreationRefusal) -> Objection:
     It needs exactly one Pod named `JOB-0-…` that is not being deleted, and counts failed Pods.
     Source: JobSet's pod webhook, leaderPodForFollower.
     """
-    denies = (f"the webhook {refusal.name} still denies them, although the first Pod has a node",)
+    denies = (f"the webhook {refusal.name} still denies its other Pods, although the first Pod has a node",)
     leaders = {name for pod in case.job.bound if (name := _without_suffix(pod.name)).endswith("-0")}
     failed = (pod for pod in case.job.pods if pod.phase == "Failed" and pod.deletion is None)
     old = [Ref.parse(pod.subject) for pod in failed if _without_suffix(pod.name) in leaders]
     if not old:
-        return Objection(
-            (denies,), (read_program_log_remedy(case, component_for_stage(case, Stage.CREATION)),)
-        )
+        read_log = read_program_log_remedy(case, component_for_stage(case, Stage.CREATION))
+        return Objection(denies, (read_log,), states_effect=True)
     names = join_first_few((each,) for each in old)
     delete = Remedy(
         kind=Fix.DELETE_MEMBERS,
         phrase=("delete the failed ", *names),
         commands=tuple(kubectl_on_object("delete", each) for each in old),
     )
-    return Objection(
-        (denies, ("it needs exactly one first Pod, and also counts the failed ", *names)), (delete,)
-    )
+    counts = ("the webhook requires exactly one first Pod, and also counts the failed ", *names)
+    return Objection(denies, (delete,), details=(counts,), states_effect=True)
 
 
 def _without_suffix(name: str) -> str:
@@ -122,7 +123,8 @@ def is_refuser_gone(case: Case, refusal: CreationRefusal) -> bool:
 def _objection(case: Case, refusal: CreationRefusal) -> Objection:
     if refusal.code == Code.CREATION_POLICY_DENIED:
         policy = Ref(ADMISSION_POLICY.kind.name, "", refusal.name)
-        return Objection(((policy, " denies them"),), (resubmit_remedy(case, "as the policy demands"),))
+        remedy = resubmit_remedy(case, "in a form that the policy allows")
+        return Objection((policy, f" denies {describe_rejected_pods(case)}"), (remedy,), states_effect=True)
     configuration, webhook = next(_webhooks_with_name(case, refusal.name), (None, {}))
     return _webhook_objection(case, refusal, configuration, webhook)
 
@@ -139,10 +141,11 @@ def _webhooks_with_name(case: Case, name: str) -> Iterator[tuple[Ref, dict[str, 
 def _webhook_objection(
     case: Case, refusal: CreationRefusal, configuration: Ref | None, webhook: dict[str, Any]
 ) -> Objection:
-    where: tuple[Phrase, ...] = (("it belongs to ", configuration),) if configuration else ()
+    where: tuple[Phrase, ...] = (("the webhook belongs to ", configuration),) if configuration else ()
     if refusal.code == Code.CREATION_WEBHOOK_DENIED:
-        clause = (f"the webhook {refusal.name} denies them",)
-        return Objection((clause, *where), (resubmit_remedy(case, "as the webhook demands"),))
+        denies = (f"the webhook {refusal.name} denies {describe_rejected_pods(case)}",)
+        remedy = resubmit_remedy(case, "in a form that the webhook allows")
+        return Objection(denies, (remedy,), details=where, states_effect=True)
     repair: Phrase = (f"repair the server of the webhook {refusal.name}",)
     if service := (webhook.get("clientConfig") or {}).get("service"):
         repair = (
@@ -154,8 +157,8 @@ def _webhook_objection(
         phrase = ("delete ", configuration, ", if it is left over")
         # No command: its server may only be down, and other namespaces rely on it.
         remedies.append(Remedy(kind=Fix.DELETE_POLICY, phrase=phrase))
-    clause = (f"the API server could not call the webhook {refusal.name}",)
-    return Objection((clause, *where), tuple(remedies))
+    cause = (f"the API server could not call the webhook {refusal.name}",)
+    return Objection(cause, tuple(remedies), details=where)
 
 
 class UnknownRefusalCheck(CreationCheck):
@@ -170,16 +173,24 @@ class UnknownRefusalCheck(CreationCheck):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if refusal := self.reported_refusal(case):
-            clause = ("its controller reports a failure that ganger does not recognize",)
             heed = Remedy(kind=Fix.READ_WARNING, phrase=("remove the cause that the message names",))
             step = heed_message_or_read_log(case, Stage.CREATION, refusal.said, heed)
-            yield creation_refused_finding(case, refusal.code, None, [Objection((clause,), (step,))], refusal)
+            effect = (f"{describe_rejected_pods(case)} cannot be created",)
+            cause = _describe_unknown_failure(refusal.said)
+            objection = Objection(cause, (step,), details=(effect,), states_effect=True)
+            yield creation_refused_finding(case, refusal.code, None, [objection], refusal)
         if pods_to_create(case).unreadable:
             yield Finding(
                 code="creation.notJudged",
                 status=Effect.UNKNOWN,
-                summary=("ganger cannot tell whether its Pods may be created",),
+                summary=("ganger cannot tell whether the API server will accept its Pods",),
                 clauses=tuple(
                     (f"Pods of {role.name}: {why}",) for role, why in pods_to_create(case).unreadable
                 ),
             )
+
+
+def _describe_unknown_failure(said: Quoted) -> Phrase:
+    if invalid := _INVALID_OBJECT.search(said.message):
+        return (f"the API server rejects its {invalid['kind']} because {invalid['field']} is invalid",)
+    return (f"{said.by} reported {said.reason} with an error that ganger does not recognize",)

@@ -29,7 +29,7 @@ _CLAIM: Final = fields(
 )
 CLAIM_TEMPLATES: Final = fields(metadata=fields("", "name"), spec=_CLAIM)
 _ORDERED_READY: Final = CreationOrder(
-    "each Pod is created when the one before it is ready (OrderedReady)",
+    "each Pod is created only when the one before it is ready (OrderedReady)",
     ("main",),
     "with podManagementPolicy: Parallel",
 )
@@ -159,7 +159,7 @@ class StatefulSetReader(ReplicaSetReader):
     controller = "statefulset-controller"
     rolls_out = True
     is_managed_by_kueue = True
-    in_the_way = "its Pods that wait"
+    in_the_way = "its waiting Pods"
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse a StatefulSet.

@@ -260,7 +260,7 @@ class CronJobReader(JobReader):
     unpredicted_labels = (*BatchJobReader.uid_labels, JOB_NAME, "job-name", COMPLETION_INDEX)
     repeats = True
     can_be_queued = False
-    in_the_way = "its present Job"
+    in_the_way = "its current Job"
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, _ = name_spec_and_status(manifest)

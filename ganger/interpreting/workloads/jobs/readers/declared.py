@@ -88,7 +88,7 @@ class JobKindReader(JobReader):
         runs = manager and status.first_true_condition(self.controller, "Running")
         seconds = None if suspended else _DeclaredField.from_path(job, spec.active_deadline_seconds).number()
         later = tuple(each.pods.name for each in found_roles if each.declaration.created_later)
-        rule = f"the Pods of {' and '.join(later)} are created when the others are ready"
+        rule = f"the Pods of {' and '.join(later)} are created only when the others are ready"
         guessed = first_few([each.pods.name for each in found_roles if each.lacks_replicas])
         facts = JobFacts(
             (*(each.pods for each in found_roles), *([PodRole("main", 0, None)] if not_found else [])),

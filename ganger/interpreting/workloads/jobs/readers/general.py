@@ -46,7 +46,7 @@ def declare_generic_job_kind(name: str, group: str, version: str = "") -> ReadKi
 
 class GeneralReader(JobReader):
     has_general_status = True
-    unknown_pods: ClassVar[str] = "ganger does not know which Pods its controller will make"
+    unknown_pods: ClassVar[str] = "ganger does not know which Pods its controller will create"
 
     def __init__(self, declared: ReadKind, controller: str = UNKNOWN_CONTROLLER) -> None:
         self.declared, self.controller = declared, controller
@@ -68,7 +68,9 @@ class GeneralReader(JobReader):
         )
         suspended = spec.path_if_true("suspend") or spec.at("runPolicy").path_if_true("suspend")
         if operator_status is None and phase in _WAITING and phase_report.message:
-            operator_status = OperatorStatus(OperatorProgress.WAITS, f"its phase is {phase}", phase_report)
+            operator_status = OperatorStatus(
+                OperatorProgress.WAITS, f"its controller reports the phase {phase}", phase_report
+            )
         return JobFacts(
             (PodRole("main", 0, None),),
             suspended=suspended,
@@ -89,9 +91,8 @@ class GeneralReader(JobReader):
             name, value, reason = each.text("type"), each.text("status"), each.text("reason")
             said = each.quote_status(self.controller, reason or name, each.text("message"))
             if value == "True" if _FAULT.search(name) else value == "False" and _FAULT.search(reason):
-                return OperatorStatus(
-                    OperatorProgress.WAITS, "a condition in its status reports a fault", said, is_fault=True
-                )
+                fault = f"its condition {name} is {value}" + (f" with the reason {reason}" if reason else "")
+                return OperatorStatus(OperatorProgress.WAITS, fault, said, is_fault=True)
             if value == "False" and name in _READY_CONDITIONS and unready is None:
                 unready = OperatorStatus(
                     OperatorProgress.WAITS_FOR_READY, f"its condition {name} is False", said

@@ -45,7 +45,9 @@ from ganger.interpreting.workloads.trimming.declaration import CONDITIONS, ReadK
 
 JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
-FOLLOWERS: Final = "the other Pods of a Job are created when its first one has a node (exclusive-topology)"
+FOLLOWERS: Final = (
+    "the other Pods of a Job are created only when its first Pod has a node (exclusive-topology)"
+)
 _JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
 _JOB_INDEX: Final = "jobset.sigs.k8s.io/job-index"
 _PRIORITY: Final = "jobset.sigs.k8s.io/priority"
@@ -274,7 +276,7 @@ def _creation_order(
     whole: ManifestSection, replicated: Sequence[ManifestSection], postponed: set[str]
 ) -> CreationOrder | None:
     """`postponed` has the replicated jobs that wait for another to complete, and want no Pods yet."""
-    rule = "each replicated job is created when those before it are ready"
+    rule = "each replicated job is created only when those before it are ready"
     if later := tuple(each.text("name") for each in replicated if each.items_of("dependsOn")):
         awaited = {one.text("name") for each in replicated for one in each.items_of("dependsOn")}
         needs_end = not postponed.isdisjoint(awaited)

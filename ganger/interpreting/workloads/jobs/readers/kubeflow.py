@@ -18,7 +18,7 @@ from ganger.interpreting.workloads.jobs.readers.declared import JobKindReader
 from ganger.interpreting.workloads.trimming.declaration import fields
 
 _LAUNCHER_LAST: Final = CreationOrder(
-    "the launcher is created when all workers are ready", ("launcher",), "without launcherCreationPolicy"
+    "the launcher is created only when all workers are ready", ("launcher",), "without launcherCreationPolicy"
 )
 
 _MAIN_CONTAINERS: Final = {
@@ -47,7 +47,7 @@ class TrainingJobReader(JobKindReader):
         for role in self.parse_job({**manifest, "status": {}}).roles:
             containers = ManifestSection(role.template or {}).at("spec").items_of("containers")
             if all(each.text("name") != main for each in containers):
-                yield f"its operator demands a container called {main}, and its Pods of {role.name} have none"
+                yield f"its operator requires a container called {main}, and its {role.name} Pods have none"
 
 
 class MPIJobReader(JobKindReader):

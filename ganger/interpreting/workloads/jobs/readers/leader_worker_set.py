@@ -47,12 +47,12 @@ _SCHEDULING: Final = {
 }
 
 _LEADER_READY: Final = CreationOrder(
-    "workers are created when their leader is ready (LeaderReady)",
+    "workers are created only when their leader is ready (LeaderReady)",
     ("worker",),
     "with startupPolicy: LeaderCreated",
 )
 _LEADER_BOUND: Final = CreationOrder(
-    "workers are created when their leader has a node (exclusive-topology)",
+    "workers are created only when their leader has a node (exclusive-topology)",
     ("worker",),
     f"without the annotation {EXCLUSIVE_GROUPS}",
     needs_only_node=True,
@@ -98,7 +98,7 @@ class LeaderWorkerSetReader(JobReader):
         group, replicas = spec.at("leaderWorkerTemplate"), spec.number("replicas", 1)
         labels, workers = {LEADER_WORKER_SET_NAME: name}, max(0, group.number("size", 1) - 1)
         of_leader = "leaderTemplate" if "leaderTemplate" in group.fields else "workerTemplate"
-        unready = "by its status, some of its groups are not ready"
+        unready = "its status shows that some of its groups are not ready"
         progressing = status.first_true_condition(self.controller, "Progressing")
         leader = group.build_pod_role("leader", replicas, dict([_LEADER]), labels, of_leader)
         worker = group.build_pod_role("worker", replicas * workers, {}, labels, "workerTemplate")

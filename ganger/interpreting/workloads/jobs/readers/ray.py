@@ -53,7 +53,9 @@ _CLUSTER_SPEC: Final = fields(
 
 _ON_OTHER_CLUSTER: Final = "it has no rayClusterSpec, and the RayCluster that it selects was not checked"
 _SUBMITTER: Final = "submitter"
-_AFTER_CLUSTER: Final = CreationOrder("the submitter is created when the RayCluster is ready", (_SUBMITTER,))
+_AFTER_CLUSTER: Final = CreationOrder(
+    "the submitter is created only when the RayCluster is ready", (_SUBMITTER,)
+)
 
 # The containers that the operator adds. Source: KubeRay 1.7, common/pod.go and common/job.go.
 _AUTOSCALER: Final = {
@@ -175,13 +177,13 @@ def _ray_job_status(manifest: Mapping[str, Any]) -> OperatorStatus | None:
         return OperatorStatus(OperatorProgress.RUNS, "its jobStatus is RUNNING")
     if phase == "Running" and status.text("jobStatus") == "PENDING":
         meaning = (
-            "its jobStatus is PENDING: Ray sets up its runtime_env, or lacks resources for its entrypoint"
+            "Ray is setting up its runtime_env or lacks resources for its entrypoint (jobStatus PENDING)"
         )
         said = status.quote_status("kuberay-operator", "PENDING", status.text("message"), "startTime")
         return OperatorStatus(OperatorProgress.WAITS, meaning, said if said.message else None)
     if phase == "Waiting":
         return OperatorStatus(
-            OperatorProgress.WAITS, "it is Waiting until its user submits the job and sets spec.jobId"
+            OperatorProgress.WAITS, "its user has not yet submitted the job and set spec.jobId"
         )
     if phase != "Initializing":
         return None
@@ -338,7 +340,9 @@ class RayJobReader(JobReader):
             yield faults.forbidden("spec.clusterSelector", "Kueue does not allow it beside rayClusterSpec")
         yield from _kueue_errors_for_ray_cluster(manifest, "spec", "rayClusterSpec")
         if not spec.path_if_true("shutdownAfterJobFinishes"):
-            rule = "must be true in a queue of Kueue, since the RayCluster would keep its quota after the job"
+            rule = (
+                "must be true in a queue of Kueue, because the RayCluster would keep its quota after the job"
+            )
             yield faults.invalid("spec.shutdownAfterJobFinishes", False, rule)
 
     def missing_pods(

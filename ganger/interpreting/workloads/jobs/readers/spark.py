@@ -65,12 +65,16 @@ _NOT_READ: Final = re.compile(
     r"|spark\.kubernetes\.(?:driver|executor)\.pod\.featureSteps"
     r"|spark\.memory\.offHeap\.size"
 )
+_DERIVED_FROM: Final = re.compile(rb'"COMPLETED"|' + _NOT_READ.pattern.encode())
+"""Without a match in its JSON, a SparkApplication has no derived field, and need not be decoded."""
 
 SPARK_CONF: Final = fields(" ".join(_FIELDS))
 
 
 def _derived_fields(_name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
     """Name the `sparkConf` properties that ganger does not evaluate, and count the completed executors."""
+    if not _DERIVED_FROM.search(text):
+        return {}
     application = msgspec.json.decode(text)
     conf = _map_at(application, "spec", "sparkConf")
     unread = sorted({found[0] for found in map(_NOT_READ.match, conf) if found})
@@ -193,12 +197,12 @@ class SparkApplicationReader(JobReader):
             self.controller, state, application.text("errorMessage"), "terminationTime"
         )
         is_retried = _will_be_resubmitted(state, spec.at("restartPolicy"), status)
-        retry = f"its state is {state}, and by its restartPolicy it is submitted again"
+        retry = f"its state is {state}, and its restartPolicy makes the operator submit it again"
         unchecked = []
         if dynamic.path_if_true("enabled") and not executors:
             unchecked.append("its executors are created on demand (dynamic allocation), and were not checked")
         if spec.at("nodeSelector").fields and any(spec.at(each, "nodeSelector").fields for each in _ROLES):
-            unchecked.append("its operator's webhook refuses spec.nodeSelector beside that of a role")
+            unchecked.append("its operator's webhook rejects spec.nodeSelector together with that of a role")
         if isinstance(unread := manifest.get(UNREAD), list):
             unchecked += (f"{each} in its sparkConf was not checked" for each in unread)
         return JobFacts(
@@ -214,7 +218,7 @@ class SparkApplicationReader(JobReader):
             else None,
             other_gang="spec.batchScheduler" if spec.text("batchScheduler") else "",
             order=CreationOrder(
-                "the driver creates the executors when it runs", ("executor",), creator="driver"
+                "the driver creates the executors once it is running", ("executor",), creator="driver"
             ),
             operator_status=OperatorStatus(OperatorProgress.WAITS, retry, state_report)
             if is_retried

@@ -86,7 +86,7 @@ class VolcanoJobReader(JobReader):
         later = tuple(
             role.name for role, task in zip(roles, tasks, strict=True) if task.at("dependsOn").fields
         )
-        rule = "a task is created when those that it depends on are ready"
+        rule = "a task is created only when those that it depends on are ready"
         namespace = ManifestSection(manifest).at("metadata").text("namespace") or "default"
         resume = shlex.join(("vcctl", "job", "resume", "-N", name, "-n", namespace))
         return JobFacts(

@@ -133,7 +133,7 @@ def doubts(job: ManifestSection) -> Iterator[str]:
         yield f"its backend rocksdb needs KubeRay's feature gate {gate} (off by default)"
     for name, count in Counter(_group_names(cluster)).items():
         if count > 1:
-            yield f"it has {count} worker groups called {name}, which KubeRay's optional webhook refuses"
+            yield f"it has {count} worker groups called {name}, which KubeRay's optional webhook rejects"
     if is_autoscaled(cluster):
         volumes = [each.text("name") for each in _head_pod(cluster).items_of("volumes")]
         for mount in cluster.at("autoscalerOptions").items_of("volumeMounts"):

@@ -147,7 +147,7 @@ def check_update_of_running_job(
     for fault, operator in found.items():
         if fault in added:
             raise_if_invalid(manifest, [fault], f" (by the rules of {operator})")
-        warnings.append(f"the job runs already, but {operator} would refuse this manifest: {fault}")
+        warnings.append(f"the job is already running, but {operator} would reject this manifest: {fault}")
     return warnings
 
 
