@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.phrase import Audience, Phrase, join_phrases
+from ganger.domain.kube.phrase import Audience, Phrase, join_phrases, phrase
 from ganger.interpreting.describing.figures import (
     Attempt,
     Capacity,
@@ -34,6 +34,7 @@ from ganger.interpreting.describing.figures import (
 class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     """The reason why a Pod or a tree of groups was gated or refused. Each of `clauses` is one fact.
 
+    The first clause is the `summary`: a sentence that is clear on its own, and names none of the job's Pods.
     `absent` are needed objects that do not exist. `Cause`, the rendered form, describes the other fields.
     """
 
@@ -54,6 +55,20 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     """What keeps a group's Pod from the nodes that were tried, also if `kind` is the group's topology."""
     has_unusable_claim: bool = False
     """Whether a claim has stopped the Pod before any node was tried."""
+
+    @property
+    def summary(self) -> Phrase:
+        return self.clauses[0]
+
+    @property
+    def details(self) -> tuple[Phrase, ...]:
+        """The facts that the summary leaves out."""
+        return self.clauses[1:]
+
+    @property
+    def is_outright(self) -> bool:
+        """Whether no node is to blame, so that no free capacity would help."""
+        return self.kind is CauseKind.MEMBERS or self.has_unusable_claim
 
     @property
     def phrase(self) -> Phrase:
@@ -146,7 +161,8 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
 class ClaimObstacle(NamedTuple):
     """An explanation about the volumes or devices of a refused Pod.
 
-    `objects` are the objects that `text` names. `resource` is lacking on the nodes that reach the volume.
+    `text` is one sentence with the cause, and `more` has further facts.
+    `objects` are the objects that these name. `resource` is lacking on the nodes that reach the volume.
     `absent` are the objects that it needs and that do not exist, as in `DeviceClass gpu`.
     With `is_about_room`, it says only what a shortage says too, if there is a count.
     """
@@ -156,3 +172,8 @@ class ClaimObstacle(NamedTuple):
     resource: str | None = None
     absent: tuple[str, ...] = ()
     is_about_room: bool = False
+    more: tuple[str, ...] = ()
+
+    @property
+    def facts(self) -> tuple[Phrase, ...]:
+        return tuple(map(phrase, (self.text, *self.more)))

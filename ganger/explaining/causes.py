@@ -28,9 +28,18 @@ from ganger.explaining.recorded_attempt import (
     extra_members_do_not_fit,
     names_without_namespace,
 )
-from ganger.explaining.topology_domains import domain_closest_to_fitting, domain_noun, summarize_domains
+from ganger.explaining.topology_domains import (
+    describe_lack_of_domain,
+    domain_closest_to_fitting,
+    domain_noun,
+    summarize_domains,
+)
 from ganger.interpreting.describing.figures import CauseKind
-from ganger.interpreting.describing.next_try import describe_min_count_shortfall, describe_uncounted_pods
+from ganger.interpreting.describing.next_try import (
+    describe_min_count_shortfall,
+    describe_minimum_and_count,
+    describe_uncounted_pods,
+)
 
 _CLAIM_CAUSES = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)
 
@@ -52,11 +61,15 @@ def cause_of_gating(question: Question, group: Group) -> RootCause | None:
     last = path[-1]
     gated = last.kind == POD_GROUP and bool(question.state.members_of(last.key).gated)
     why = describe_uncounted_pods(question.state, last) if last.kind == POD_GROUP else ()
-    said = (describe_gated_group(question, last), *why)
+    lack = (
+        describe_gated_group(question, last)
+        if gated
+        else f"{last.kind} {last.name} {describe_minimum_and_count(question.state, last)}"
+    )
     return RootCause(
         kind=CauseKind.GATES if gated else CauseKind.MINIMUM,
         path=tuple(each.subject for each in path),
-        clauses=tuple(map(phrase, said)),
+        clauses=tuple(map(phrase, (lack, *why))),
     )
 
 
@@ -175,8 +188,10 @@ def _build_root_cause(
         enclosing = []
         lacking = next((each.resource for each in pinned.placements if each.resource), None)
         has_details = misfit.kind in _CLAIM_CAUSES or (not lacking and best.domain == domain)
+        within = _last_tried_domain_clause(path[: path.index(pinned)])
         said = (
-            summarize_domains(pinned, where=_last_tried_domain_clause(path[: path.index(pinned)])),
+            describe_lack_of_domain(pinned, where=within),
+            summarize_domains(pinned, where=within),
             *_pinned_domain_clauses(state, pinned),
             *(misfit.reasons if has_details else ()),
         )
@@ -301,10 +316,9 @@ def _explain_unfit_group(
     if last.created == 1:
         return misfit
     first, *more = misfit.clauses
-    return misfit._replace(
-        reasons=((*_describe_fit_count(last, names_without_namespace(shape.pods)[0]), ": ", *first), *more),
-        on_nodes=(),
-    )
+    count = _describe_fit_count(last, names_without_namespace(shape.pods)[0])
+    is_about_all = not last.scheduled and last.text != NEEDED_MEMBER and len(shape.pods) == last.created
+    return misfit._replace(reasons=(first, *more, *([] if is_about_all else [count])), on_nodes=())
 
 
 def cause_of_unfit_pod(state: State, shape: ShapeFinding, now: int) -> RootCause | None:
@@ -341,15 +355,15 @@ def _describe_fit_count(last: GroupFinding, pod: str) -> Phrase:
     The Pod's name is a separate element, so that the text can be reused for an identical gang.
     """
     if last.text == NEEDED_MEMBER:
-        return pod, " belongs to the minimum, since no other member can replace it, and does not fit"
+        return pod, " does not fit, and no other member can replace it in the minimum"
     if not last.scheduled:
-        return f"it needs {last.minimum} Pods, " if last.minimum > 1 else "", pod, " does not fit"
+        return pod, " is the first Pod that does not fit"
     verb = by_count(last.scheduled, "fits", "fit")
     if last.scheduled >= last.minimum == 1 and last.policy == "gang":
-        return f"{last.scheduled} of its {count_noun(last.created, 'Pod')} {verb}, ", pod, " does not"
+        return f"{last.scheduled} of its {count_noun(last.created, 'Pod')} {verb}, but ", pod, " does not"
     if last.scheduled >= last.minimum:
-        return f"it has the {count_noun(last.minimum, 'Pod')} it needs, ", pod, " does not fit"
-    return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, ", pod, " does not"
+        return f"it has the {count_noun(last.minimum, 'Pod')} it needs, but ", pod, " does not fit"
+    return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, but ", pod, " does not"
 
 
 def _explain_refusal_without_misfit(state: State, last: GroupFinding) -> tuple[str | Phrase, ...]:
@@ -358,11 +372,12 @@ def _explain_refusal_without_misfit(state: State, last: GroupFinding) -> tuple[s
         is_empty = any(last.topology_key in state.nodes.facts(name).labels for name in state.nodes.names())
         return (f"no node has {'a value for ' if is_empty else ''}the label {last.topology_key}",)
     if extra_members_do_not_fit(last):
-        return (_describe_fit_count(last, names_without_namespace(last.untried)[0]),)
+        count = _describe_fit_count(last, names_without_namespace(last.untried)[0])
+        return "the Pods beyond its minimum do not fit", count
     kind, _, key = last.group.partition("/")
     within_reach = last.scheduled + last.remaining
     if kind != POD_GROUP or within_reach >= last.minimum:
-        return (last.text,)
+        return "too few of its members fit", last.text
     text = f"only {within_reach} of the {last.minimum} Pods it needs can be tried"
     group = state.groups.get(key)
     return (text, *(() if group is None else describe_uncounted_pods(state, group)))
@@ -377,4 +392,4 @@ def describe_gated_group(question: Question, group: Group) -> str:
     lacking = describe_min_count_shortfall(state, group)
     if lacking:
         return f"lacks {', '.join(lacking)}"
-    return "has its quorum, waits for other groups"
+    return "has its quorum, and is waiting for other groups"

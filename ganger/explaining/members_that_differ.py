@@ -5,7 +5,7 @@ Kubernetes' texts have the two values, but no names.
 
 from collections.abc import Sequence
 
-from ganger.domain.kube.wording import by_count, format_pod_names
+from ganger.domain.kube.wording import by_count, count_noun, first_few, format_pod_names
 from ganger.domain.objects import Group, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.group_to_try import sorted_pending_pods
@@ -89,7 +89,7 @@ def _too_deep_tree_cause(tree: Tree) -> RootCause | None:
     while path[-1].children:
         path.append(max(path[-1].children, key=lambda child: child.levels))
     last = path[-1].group
-    where = f"is {len(path)} levels deep, the limit is {MAX_TREE_LEVELS}"
+    where = f"is {len(path)} levels deep, and the limit is {MAX_TREE_LEVELS}"
     return RootCause(
         kind=CauseKind.MEMBERS,
         path=tuple(each.group.subject for each in path),
@@ -120,15 +120,15 @@ def _differing_groups_cause(state: State, root: Group) -> RootCause | None:
         return None
     first = odd[0]
     if first.priority != root.priority:
-        whose = f"has priority {_describe_priority(state, first.priority)}, the root {root.name} has "
+        whose = f"has priority {_describe_priority(state, first.priority)}, but the root {root.name} has "
         text = f"{first.kind} {first.name} {whose}{_describe_priority(state, root.priority)}"
     else:
-        whose = f"has the preemption policy {first.preemption_policy}, the root {root.name} has "
+        whose = f"has the preemption policy {first.preemption_policy}, but the root {root.name} has "
         text = f"{first.kind} {first.name} {whose}{root.preemption_policy}"
-    if len(odd) > 1:
-        more = len(odd) - 1
-        text += f"; {more} more {by_count(more, 'group differs', 'groups differ')} from it"
-    return RootCause(kind=CauseKind.MEMBERS, path=_path_from_root(state, first), clauses=((text,),))
+    clauses = [(text,)]
+    if more := len(odd) - 1:
+        clauses.append((f"{more} more {by_count(more, 'group differs', 'groups differ')} from the root",))
+    return RootCause(kind=CauseKind.MEMBERS, path=_path_from_root(state, first), clauses=tuple(clauses))
 
 
 def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> RootCause:
@@ -139,20 +139,21 @@ def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> 
     ]
     this, main = first.spec, members[0].spec
     if this.scheduler != main.scheduler:
-        what = f"scheduler {this.scheduler}, {members[0].name} has {main.scheduler}"
+        what, but = f"scheduler {this.scheduler}", f"other members have {main.scheduler}"
     elif this.priority != root.priority:
-        has = _describe_priority(state, root.priority)
-        what = f"priority {_describe_priority(state, this.priority)}, {root.kind} {root.name} has {has}"
+        what = f"priority {_describe_priority(state, this.priority)}"
+        but = f"{root.kind} {root.name} has {_describe_priority(state, root.priority)}"
     else:
-        what = f"preemption policy {this.preemption_policy}, {root.kind} {root.name} has "
-        what += root.preemption_policy
+        what = f"preemption policy {this.preemption_policy}"
+        but = f"{root.kind} {root.name} has {root.preemption_policy}"
     runs = "" if first.node is None else f" on {first.node}" if len(alike) == 1 else " on nodes"
-    who = f"{format_pod_names(alike)}{runs} {'has' if len(alike) == 1 else 'have'}"
+    summary = f"{count_noun(len(alike), 'Pod')} of the gang {by_count(len(alike), 'has', 'have')} {what}"
+    which = f"this concerns {format_pod_names(alike)}{runs}"
     leaf = state.groups[str(first.group)]
     return RootCause(
         kind=CauseKind.MEMBERS,
         path=_path_from_root(state, leaf),
-        clauses=((f"{who} {what}",),),
+        clauses=((f"{summary}, but {but}",), (which,)),
         pods=tuple(pod.name for pod in alike),
     )
 
@@ -165,16 +166,19 @@ def _split_domains_cause(state: State, group: Group, broken: TreeRule) -> RootCa
     lost = places.pop(None, [])
     if broken is TreeRule.NO_DOMAIN and lost:
         first = next(pod for pod in bound_members_in_order(state, state.forest.tree(group)) if pod in lost)
-        text = f"{format_pod_names([first])} runs on {first.node}, which has no label {group.topology_key}"
+        summary = f"a member runs on {first.node}, which has no label {group.topology_key}"
+        where = f"that member is {format_pod_names([first])}"
     elif broken is TreeRule.SEVERAL_DOMAINS and len(places) > 1:
         apart = ", ".join(f"{format_pod_names(pods)} in {domain}" for domain, pods in places.items())
-        text = f"all members must run in one {domain_noun(group.topology_key)}, but there are {apart}"
+        noun, domains = domain_noun(group.topology_key), first_few(map(str, places))
+        summary = f"all members must run in one {noun}, but they are running in {domains}"
+        where = f"there are {apart}"
     else:
         return None
     return RootCause(
         kind=CauseKind.MEMBERS,
         path=_path_from_root(state, group),
-        clauses=((text,),),
+        clauses=((summary,), (where,)),
         topology_key=group.topology_key,
     )
 

@@ -49,6 +49,14 @@ def summarize_domains(finding: GroupFinding, *, where: str = "") -> str:
     return f"0/{len(finding.placements)} {domains}{where} fit: {', '.join(parts)}"
 
 
+def describe_lack_of_domain(finding: GroupFinding, *, where: str = "") -> str:
+    """Say that no topology domain takes the group, and name the resource if all domains lack the same one."""
+    noun = domain_noun(str(finding.topology_key))
+    first, *others = {each.resource for each in finding.placements}
+    lack = f"has enough free {first}" if first and not others else "can take them all"
+    return f"its Pods must run in one {noun}, and no {noun}{where} {lack}"
+
+
 def domain_closest_to_fitting(found: GroupFinding) -> PlacementFinding | None:
     """Return the tried topology domain in which most of the group's Pods fit; None if none was tried."""
     return min(found.placements, key=_nearness_sort_key, default=None)

@@ -84,7 +84,7 @@ def unplannable_sets_reason(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> st
         return f"a gang of more than {MAX_PLANNED_PODS:,} Pods is not evaluated before its Pods exist"
     if sum(pods["number"] * count_claims_per_pod(pods["spec"]) for _, pods in sets) > MAX_PLANNED_CLAIMS:
         return f"a gang with more than {MAX_PLANNED_CLAIMS:,} claims is not evaluated before its Pods exist"
-    return "" if number else "it asks for no Pods"
+    return "" if number else "it requests no Pods"
 
 
 def _is_without_pods(state: State, group: Group) -> bool:

@@ -75,7 +75,7 @@ class DryRunDecision(NamedTuple):
             pod = replace(self.before.pods[place.pod], node=place.node)
             found = find_binding_blocker(self.before, pod) if isinstance(place, PodAssumed) else None
             if found is not None and found.waits_for is not None:
-                return f"{pod.name} waits for {found.waits_for}"
+                return f"{pod.name} is waiting for {found.waits_for}"
         return None
 
 

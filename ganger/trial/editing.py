@@ -88,7 +88,7 @@ def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edi
             rewrite(group)
             batch.replace_without_admission(kind_named(kind), key, group)
         case SubmitAgain(kind):
-            raise TypeError(f"{kind} is no job, so it cannot be submitted again")
+            raise TypeError(f"{kind} is not a job, so it cannot be submitted again")
     return [edit]
 
 

@@ -30,7 +30,7 @@ from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.trial.trial import Trial
 
-NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
+NO_SHARED_GPU: Final = "no GPU, shared or free, has enough left for it"
 
 
 def resolve_topology_aliases(trial: Trial, group: Group) -> bool:
@@ -111,7 +111,7 @@ def _require_task_minimums(trial: Trial, group: Group) -> str:
     policy = {"gang": {"minCount": len(bound) + len(pending) - len(spare)}}
     trial.apply_events([*spare, _group_update_event(trial, group, schedulingPolicy=policy)])
     needs = ", ".join(f"{number} of {task}" for task, number in sorted(tasks.items()))
-    return f"each task needs its own minimum (spec.minTaskMember): {needs}"
+    return f"the Pods that spec.minTaskMember requires ({needs}) do not all fit"
 
 
 def _request_whole_gpu_if_no_share(trial: Trial, pods: Sequence[Pod]) -> str:
@@ -131,8 +131,8 @@ def _request_whole_gpu_if_no_share(trial: Trial, pods: Sequence[Pod]) -> str:
     first = {**first, "resources": {**resources, "requests": {**resources.get("requests", {}), gpu: "1"}}}
     body = {**manifest, "spec": {**manifest["spec"], "containers": [first, *others]}}
     trial.apply_events([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical_json(body)))])
-    share = f"{annotation}: {manifest['metadata']['annotations'][annotation]}"
-    return f"{pod.name} asks for a part of a GPU ({share}). {NO_SHARED_GPU}"
+    share = f"{annotation} {manifest['metadata']['annotations'][annotation]}"
+    return f"it requests a part of a GPU ({share}), and {NO_SHARED_GPU}"
 
 
 def _gpu_fraction(pod: Mapping[str, Any]) -> Gpus:

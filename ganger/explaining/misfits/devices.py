@@ -19,7 +19,7 @@ from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.events import ShapeFinding
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.phrase import RefList, phrase
+from ganger.domain.kube.phrase import RefList
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import run_filters
@@ -145,9 +145,8 @@ class _DeviceRefusal:
             if isinstance(why, NotSelected) and why.error and why.error in cause.error
         )
         text = next(failures, f"on {node.name}, {cause.error}")
-        yield _obstacle_naming_claim(
-            self._state, cause.claim, f"(request {unserved.request.name}) stops the attempt: {text}"
-        )
+        fails = f"(request {unserved.request.name}) makes the scheduling attempt fail with an error"
+        yield _obstacle_naming_claim(self._state, cause.claim, fails)._replace(more=(text,))
 
     def _explain_allocated_claims(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
         for claim, _, _ in resource_claims_of_pod(self._pod, self._cycle.claims):
@@ -157,7 +156,7 @@ class _DeviceRefusal:
             nodes = [name for name in sorted(every.names()) if claim.is_available_on(every.facts(name))]
             where = f"only {first_few(compress_names(nodes))}" if nodes else "no node"
             is_stored = self._state.devices.claims[claim.key].allocation is not None
-            how = "is already allocated" if is_stored else "is shared with a member which was placed first"
+            how = "is already allocated" if is_stored else "is shared with a member that was placed first"
             yield _obstacle_naming_claim(self._state, claim.key, f"{how}, and {where} can use its devices")
 
     def _explain_best_failing_node(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
@@ -229,7 +228,7 @@ class _DeviceRefusal:
                         own = isinstance(plugin, NodeFilter) and plugin.describe_blocking_trait(
                             node, self._turn.shape
                         )
-                        alike.setdefault(str(own or f"is ruled out: {reason}"), []).append(node.name)
+                        alike.setdefault(str(own or f"is ruled out ({reason})"), []).append(node.name)
         for text, names in alike.items():
             has = by_count(len(names), "has the devices, but", "have the devices, but each")
             nodes_text = first_few(compress_names(sorted(names)))
@@ -393,7 +392,7 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
             return RootCause(
                 kind=CauseKind.RESOURCE_CLAIMS,
                 path=tuple(each.subject for each in reversed(groups)) or (pod.subject,),
-                clauses=(phrase("" if entity.is_pod else f"{pod.name} cannot be tried: ", obstacle.text),),
+                clauses=(*obstacle.facts, *([] if entity.is_pod else [(pod.name, " needs that claim")])),
                 objects=obstacle.objects,
                 absent=obstacle.absent,
                 pods=(pod.name,),
@@ -427,8 +426,9 @@ def _unusable_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]
         for request in (one for alternatives in claim.spec.requests for one in alternatives):
             if request.device_class not in state.devices.classes:
                 absent = f"DeviceClass {request.device_class}"
-                text = f"(request {request.name}) needs {absent}, which does not exist"
-                yield _obstacle_naming_claim(state, claim.key, text)._replace(absent=(absent,))
+                needs = f"ResourceClaim {name} (request {request.name}) names that DeviceClass"
+                subjects = (f"ResourceClaim/{claim.key}",)
+                yield ClaimObstacle(f"{absent} does not exist", subjects, absent=(absent,), more=(needs,))
 
 
 def _obstacle_naming_claim(state: State, key: str, text: str) -> ClaimObstacle:

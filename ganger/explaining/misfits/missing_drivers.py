@@ -25,7 +25,7 @@ def nodes_without_driver(
         lacking = [node for node in alike if drivers[node.name] < drivers[model.name]]
         for driver in needed_drivers(model) if lacking else ():
             if names := sorted(node.name for node in lacking if driver not in drivers[node.name]):
-                trait = f"no ResourceSlice of {driver}, unlike {model.name}: check the driver"
+                trait = f"no ResourceSlice of {driver}, unlike {model.name} (check the driver)"
                 yield NodesWithTrait(tuple(names), "has", trait)
 
 

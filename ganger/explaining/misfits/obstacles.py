@@ -24,7 +24,7 @@ def describe_obstacles(state: State, shape: ShapeFinding, now: int) -> tuple[Phr
     filters = dict.fromkeys(reason.filter for reason in shape.nodes)
     of_filters = (sentence for name in filters for sentence in explain_filter_refusal(state, shape, name))
     of_claims = (*volume_obstacles(state, shape, now), *device_obstacles(state, shape, now))
-    return (*of_filters, *(phrase(each.text) for each in of_claims))
+    return (*of_filters, *(fact for each in of_claims for fact in each.facts))
 
 
 def explain_filter_refusal(state: State, finding: ShapeFinding, name: str) -> tuple[Phrase, ...]:

@@ -154,7 +154,7 @@ def _explain_disk_conflicts(waiting: PodWithVolumes, node: str) -> Iterator[Clai
         disk, user = min(conflicts)
         other = f"Pod/{user}"
         yield ClaimObstacle(
-            ("it cannot share a node with ", RefList.of(other), f": both use {disk}"), (other,)
+            ("it cannot share a node with ", RefList.of(other), f", because both use {disk}"), (other,)
         )
 
 
@@ -164,7 +164,9 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
     for volume, claim in pod_volumes.items():
         if node_lacks_required_driver(objects, node, volume.driver):
             yield obstacle_naming_claim(
-                objects.claims[claim], f"needs the CSI driver {volume.driver}, which {node} lacks", *subjects
+                objects.claims[claim],
+                f"needs the CSI driver {volume.driver}, which {node} does not have",
+                *subjects,
             )
             return
     there, limits = (
@@ -178,10 +180,11 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
     if full or (new and waiting.other_members()):
         driver = full or new[0]
         used = sum(volume.driver == driver for volume in there)
-        limit = f"{node} can attach {count_noun(limits[driver] or 0, 'volume')} of {driver} and has {used}"
+        most = count_noun(limits[driver] or 0, "volume")
+        limit = f"{node} can attach {most} of {driver} and has {used}"
         needs = f"it needs {new.count(driver)} more" + ("" if full else " after those of other members")
         users = sorted(waiting.state.claims.cluster.pods_on.get(node, {}))[:1] if full else ()
-        yield ClaimObstacle(f"{limit}, {needs}", (*subjects, *(f"Pod/{key}" for key in users)))
+        yield ClaimObstacle(f"{limit}, but {needs}", (*subjects, *(f"Pod/{key}" for key in users)))
         if names := [name for volume, name in left.items() if volume.driver == driver]:
             unused = tuple(f"VolumeAttachment/{name}" for name in names)
             which = Private(Ref.parse(unused[0]), f": {first_few(names)}", "")
@@ -257,8 +260,8 @@ def _explain_volume_topology(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
     first, nodes = places[0], places[0].nodes
     for other in places[1:]:
         if nodes.any() and not (nodes := nodes & other.nodes).any():
-            text = f"no node reaches all its volumes: {first.text}, {other.text}"
-            yield ClaimObstacle(text, first.objects + other.objects)
+            objects = first.objects + other.objects
+            yield ClaimObstacle("no node can reach all its volumes", objects, more=(first.text, other.text))
             return
     there = _obstacle_on_volume_nodes(waiting, columns, nodes)
     yield there._replace(text=phrase(first.text, there.text), objects=first.objects + there.objects)
@@ -331,10 +334,11 @@ def _obstacle_on_volume_nodes(waiting: PodWithVolumes, columns: NodeColumns, nod
         node = columns.facts[int(nodes.argmax())]
         said = next(
             filter(None, (each.describe_blocking_trait(node, shape) for each in NODE_FILTERS)),
-            "is refused by a plugin",
+            "is rejected by a plugin",
         )
-        start = "but" if nodes.sum() == 1 else "where it may use no node:"
-        return ClaimObstacle(f", {start} {node.name} {said}", (f"Node/{node.name}",))
+        why = f"{node.name} {said}"
+        text = f", but {why}" if nodes.sum() == 1 else f", where no node is eligible ({why})"
+        return ClaimObstacle(text, (f"Node/{node.name}",))
     return _shortage_on_volume_nodes(waiting, suitable, nodes)
 
 
@@ -342,16 +346,16 @@ def _shortage_on_volume_nodes(
     waiting: PodWithVolumes, suitable: NodeSuitability, nodes: Mask
 ) -> ClaimObstacle:
     allowed, pod = nodes & suitable.allowed, waiting.pod
-    no_node = "no node" if (allowed == nodes).all() else "no node that it may use"
+    no_node = "no node" if (allowed == nodes).all() else "no eligible node"
     for resource, asked in sorted(pod.spec.shape.requests, key=lambda request: gpus_first_key(request[0])):
         if suitable.free_per_node(resource)[allowed].max() < int(asked):
             wanted = format_amount(resource, asked)
             return ClaimObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
     room = int(suitable.fitting_pods_per_node[allowed].sum())
     if not room:
-        return ClaimObstacle(f", where {no_node} has room for all that it requests")
+        return ClaimObstacle(f", where {no_node} has enough free capacity for it")
     if room <= len(waiting.other_members()):
-        return ClaimObstacle(f", where there is room for only {count_noun(room, 'such Pod')}")
+        return ClaimObstacle(f", where only {count_noun(room, 'such Pod')} {by_count(room, 'fits', 'fit')}")
     return ClaimObstacle("")
 
 
@@ -381,16 +385,20 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
                 claim, f"has the name for its ephemeral volume {use.name}, but was not created for this Pod"
             )
         elif not claim.is_bound and not objects.has_delayed_binding(claim):
-            obstacle = obstacle_naming_claim(claim, f"is not bound: {_unbound_reason(objects, claim)}")
-            yield obstacle._replace(absent=_absent_volume_or_class(objects, claim))
+            yield _explain_unbound_claim(objects, claim)
 
 
-def _absent_volume_or_class(objects: VolumeObjects, claim: VolumeClaimFacts) -> tuple[str, ...]:
-    if claim.volume is not None:
-        return () if objects.volume_of(claim) else (f"PersistentVolume {claim.volume}",)
-    if claim.request.storage_class and objects.class_of(claim) is None:
-        return (f"StorageClass {claim.request.storage_class}",)
-    return ()
+def _explain_unbound_claim(objects: VolumeObjects, claim: VolumeClaimFacts) -> ClaimObstacle:
+    if claim.volume is None and claim.request.storage_class and objects.class_of(claim) is None:
+        absent = f"StorageClass {claim.request.storage_class}"
+        effect = f"PersistentVolumeClaim {claim.name} names that StorageClass, so it is not bound"
+        subjects = (_claim_subject(claim),)
+        return ClaimObstacle(f"{absent} does not exist", subjects, absent=(absent,), more=(effect,))
+    why, *more = _unbound_reasons(objects, claim)
+    obstacle = obstacle_naming_claim(claim, f"is not bound because {why}")._replace(more=tuple(more))
+    if claim.volume is not None and objects.volume_of(claim) is None:
+        return obstacle._replace(absent=(f"PersistentVolume {claim.volume}",))
+    return obstacle
 
 
 def describe_claim_binding(state: State, claim: VolumeClaimFacts) -> str:
@@ -401,17 +409,18 @@ def describe_claim_binding(state: State, claim: VolumeClaimFacts) -> str:
         return "is not bound: it waits until a node is chosen for a Pod which uses it"
     if state.observed is not None and never_read_kinds(state, STORAGE_CLASS, PERSISTENT_VOLUME):
         return "is not bound"
-    return f"is not bound: {_unbound_reason(state.volumes, claim)}"
+    return f"is not bound: {'; '.join(_unbound_reasons(state.volumes, claim))}"
 
 
-def _unbound_reason(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
+def _unbound_reasons(objects: VolumeObjects, claim: VolumeClaimFacts) -> tuple[str, ...]:
+    """Return why a claim is not bound, and then further facts."""
     if claim.volume is not None:
-        return f"its volume {claim.volume} {_describe_volume_state(objects.volume_of(claim), claim)}"
+        return (f"its volume {claim.volume} {_describe_volume_state(objects.volume_of(claim), claim)}",)
     storage_class = objects.class_of(claim)
     if storage_class is None and claim.request.storage_class:
-        return f"its StorageClass {claim.request.storage_class} does not exist"
+        return (f"its StorageClass {claim.request.storage_class} does not exist",)
     if storage_class is not None and storage_class.has_provisioner:
-        return f"{storage_class.provisioner} (StorageClass {storage_class.name}) has created no volume"
+        return (f"{storage_class.provisioner} (StorageClass {storage_class.name}) has created no volume",)
     return _describe_volume_mismatch(objects, claim)
 
 
@@ -422,11 +431,11 @@ def _describe_volume_state(volume: VolumeFacts | None, claim: VolumeClaimFacts) 
         return f"is {volume.phase}"
     if volume.claim is not None and not volume.refers_to_claim(claim):
         return "belongs to another claim"
-    return find_volume_mismatch(volume, claim.request) or "waits for the PV controller"
+    return find_volume_mismatch(volume, claim.request) or "is waiting for the PV controller"
 
 
-def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
-    """Describe why no PersistentVolume of the claim's StorageClass matches it, unclaimed volumes first.
+def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -> tuple[str, ...]:
+    """Say that no PersistentVolume of the claim's StorageClass matches it, and why, unclaimed ones first.
 
     Volumes claimed by other namespaces are only counted, since a volume's name often reveals its claim.
     """
@@ -437,13 +446,13 @@ def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -
     namespace = claim.key.partition("/")[0]
     near = [each for each in volumes if each.claim is None or each.claim.startswith(f"{namespace}/")]
     flaws = (
-        [first_few(f"{volume.name} {_describe_volume_state(volume, claim)}" for volume in near)]
+        [first_few(f"volume {volume.name} {_describe_volume_state(volume, claim)}" for volume in near)]
         if near
         else []
     )
     if others := len(volumes) - len(near):
         flaws.append(f"other namespaces have claimed {count_noun(others, 'volume')}")
-    return f"{start}, and no volume matches" + (f" ({'; '.join(flaws)})" if flaws else "")
+    return f"{start}, and no volume matches", *flaws
 
 
 def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterator[ClaimObstacle]:
@@ -463,10 +472,11 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
     elif result.lack is NoVolumeReason.PROVISIONER:
         free = available_volumes(objects, claim.request)
         if not free:
-            yield obstacle_naming_claim(claim, f"gets no volume: {_describe_volume_mismatch(objects, claim)}")
+            why, *more = _describe_volume_mismatch(objects, claim)
+            yield obstacle_naming_claim(claim, f"is not bound because {why}")._replace(more=tuple(more))
         elif any(node_matches_terms(volume.affinity, node.labels) for volume in free):
             yield obstacle_naming_claim(
-                claim, f"gets no volume on {node.name}: other claims of the Pod take all that match"
+                claim, f"gets no volume on {node.name} because other claims of the Pod take all that match"
             )
 
 
@@ -474,7 +484,7 @@ def _describe_storage_shortage(objects: VolumeObjects, claim: VolumeClaimFacts, 
     name = claim.request.storage_class
     sizes = [each.largest_volume for each in storage_capacities_on(objects, name, node)]
     asked, largest = format_amount_pair(MEMORY, claim.request.size, max(sizes, default=0))
-    has = f"has room for {largest}" if sizes else "has no CSIStorageCapacity"
+    has = f"can provide only {largest}" if sizes else "has no CSIStorageCapacity"
     return f"requests {asked}, but StorageClass {name} {has} on {node.name}"
 
 

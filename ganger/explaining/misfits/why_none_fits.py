@@ -1,4 +1,4 @@
-"""Why Pods of one shape do not fit on any node, as clauses of a sentence.
+"""Why Pods of one shape do not fit on any node, as a sentence with the cause and further facts.
 
 The cause that leads is the one whose removal alone gives the Pods that lack a node their places. Among
 several, or if none does, the order is that of `_CAUSE_RANKS`, after a cause that rules out all nodes.
@@ -7,17 +7,17 @@ several, or if none does, the order is that of `_CAUSE_RANKS`, after a cause tha
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ganger.domain.events import NodeReason, ShapeFinding
+from ganger.domain.events import NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.kube.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS, insufficient_text
 from ganger.domain.kube.wording import by_count, compress_names, first_few
-from ganger.domain.nodes.plugins.inter_pod_affinity import EXISTING_ANTI_AFFINITY
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.objects import Pod
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_still_in_force
 from ganger.domain.state.state import State
+from ganger.explaining.misfits.broken_rules import describe_broken_rule
 from ganger.explaining.misfits.devices import device_obstacles
 from ganger.explaining.misfits.nearly_suitable import (
     NearNode,
@@ -26,7 +26,6 @@ from ganger.explaining.misfits.nearly_suitable import (
     first_waiting_pod,
     suitability_for_shape,
 )
-from ganger.explaining.misfits.obstacles import explain_filter_refusal
 from ganger.explaining.misfits.volumes import volume_obstacles
 from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED
 from ganger.interpreting.describing.figures import CauseKind
@@ -58,7 +57,7 @@ class WhyNoneFits(NamedTuple):
 
     @property
     def clauses(self) -> tuple[Phrase, ...]:
-        """The reasons, then the remarks on nodes, as clauses of one sentence."""
+        """The reasons, then the remarks on nodes. The first clause is the cause."""
         return (*map(phrase, self.reasons), *self.on_nodes)
 
 
@@ -81,10 +80,10 @@ def explain_why_none_fits(
         misfit, claims = _explain_by_filters(state, shape, missing, now, is_after_own), devices
     objects = (*misfit.objects, *(subject for each in claims for subject in each.objects))
     return misfit._replace(
-        reasons=(*misfit.reasons, *(each.text for each in claims)),
+        reasons=(*misfit.reasons, *(fact for each in claims for fact in each.facts)),
         objects=tuple(dict.fromkeys(objects)),
         absent=tuple(dict.fromkeys(name for each in claims for name in each.absent)),
-        remarks=tuple(phrase(each.text) for each in devices if not each.is_about_room),
+        remarks=tuple(fact for each in devices if not each.is_about_room for fact in each.facts),
     )
 
 
@@ -92,7 +91,8 @@ def _explain_by_filters(
     state: State, shape: ShapeFinding, missing: int, now: int, is_after_own: bool
 ) -> WhyNoneFits:
     if not shape.nodes:
-        return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))
+        why = "a scheduler plugin rejects it before trying any node"
+        return WhyNoneFits(CauseKind.PLUGIN, (why if shape.total else "there are no nodes", shape.message))
     nodes = suitability_for_shape(state, shape, now)
     if not (true_reasons := _reasons_ignoring_avoided_nodes(state, shape, now)):
         return WhyNoneFits(CauseKind.RESOURCES, (f"each node {IS_AVOIDED}",))
@@ -107,7 +107,7 @@ def _explain_by_filters(
     rules = [each for each in (first, *others) if _is_rule_about_other_pods(each)]
     if rules and not _is_node_filter_reason(first):
         closed = describe_nearly_suitable(each for each in near if each.kind is not CauseKind.RESOURCES)
-        sentences = dict.fromkeys(_describe_reason(state, shape, nodes, each, is_after_own) for each in rules)
+        sentences = _describe_reasons(state, shape, nodes, rules, is_after_own)
         reasons = (*sentences, *_describe_full_nodes(shape, true_reasons))
         found = WhyNoneFits(kind, reasons, tuple(closed), resource, near_node_and_pod_subjects(near))
         return _with_nomination_reason(state, found, nodes.blocking_nominated_pods() if nodes else ())
@@ -128,12 +128,10 @@ def _explain_by_filters(
     ):
         # What its other nodes lack.
         shown[1:1] = [each for each in others if lacking_resource_of(shape, each)][:1]
-    sentences = dict.fromkeys(
-        _describe_reason(state, shape, nodes, reason, is_after_own) for reason in shown[:_MAX_REASONS]
-    )
+    sentences = _describe_reasons(state, shape, nodes, shown[:_MAX_REASONS], is_after_own)
     found = WhyNoneFits(
         kind,
-        tuple(sentences),
+        sentences,
         tuple(describe_nearly_suitable(near)),
         resource,
         near_node_and_pod_subjects(near),
@@ -219,46 +217,56 @@ def _cause_kind(reason: NodeReason) -> CauseKind:
     return CauseKind.PLUGIN if plugin is None else CauseKind(plugin.cause)
 
 
-def _describe_reason(
-    state: State, shape: ShapeFinding, nodes: NodeSuitability | None, reason: NodeReason, is_after_own: bool
-) -> str | Phrase:
+def _describe_reasons(
+    state: State,
+    shape: ShapeFinding,
+    nodes: NodeSuitability | None,
+    reasons: Sequence[NodeReason],
+    is_after_own: bool,
+) -> tuple[Phrase, ...]:
     """Describe why nodes are ruled out, with names and amounts."""
-    scarce = next((each for each in shape.resources if insufficient_text(each.name) == reason.reason), None)
+    facts: list[Phrase] = []
+    for reason in reasons:
+        scarce = next((one for one in shape.resources if insufficient_text(one.name) == reason.reason), None)
+        plugin, where = filter_named(reason.filter), _describe_node_count(shape, reason)
+        if scarce is not None:
+            facts.append((_describe_scarce_resource(shape, nodes, reason, scarce, is_after_own),))
+        elif plugin is not None and plugin.node_is:
+            facts.append((f"{where} {by_count(reason.count, 'is', 'are')} {plugin.node_is}",))
+        else:
+            facts += describe_broken_rule(state, shape, reason, where)
+    return tuple(dict.fromkeys(facts))
+
+
+def _describe_scarce_resource(
+    shape: ShapeFinding,
+    nodes: NodeSuitability | None,
+    reason: NodeReason,
+    scarce: ResourceFinding,
+    is_after_own: bool,
+) -> str:
     where, one = _describe_node_count(shape, reason), reason.count == 1
-    if scarce is not None:
-        free = (
-            int(scarce.free_on_best_node) if nodes is None else nodes.usable_free_amounts(scarce).on_best_node
-        )
+    free = int(scarce.free_on_best_node) if nodes is None else nodes.usable_free_amounts(scarce).on_best_node
+    asked, best = format_amount_pair(scarce.name, scarce.asked, free)
+    if free >= int(scarce.asked):
+        if nodes is not None and not one and reason.count < (usable := nodes.allowed.sum()) < shape.total:
+            where = f"{reason.count} of the {usable} eligible nodes"
+        left = "left for it" if is_after_own else "free"
+        return f"{where} {'has' if one else 'have'} less than {asked} {scarce.name} {left}"
+    if nodes is not None and (too_large := describe_oversized_request(nodes, scarce.name, int(scarce.asked))):
+        return too_large
+    if is_after_own:
+        if nodes is None or (free := nodes.most_free_on_usable_node(scarce.name)) >= int(scarce.asked):
+            return f"it requests {asked} {scarce.name}, and no node has that much left for it"
         asked, best = format_amount_pair(scarce.name, scarce.asked, free)
-        if free >= int(scarce.asked):
-            if nodes is not None and not one and reason.count < (usable := nodes.allowed.sum()) < shape.total:
-                where = f"{reason.count} of the {usable} nodes it may use"
-            left = "left for it" if is_after_own else "free"
-            return f"{where} {'has' if one else 'have'} less than {asked} {scarce.name} {left}"
-        if nodes is not None and (
-            too_large := describe_oversized_request(nodes, scarce.name, int(scarce.asked))
-        ):
-            return too_large
-        if is_after_own:
-            if nodes is None or (free := nodes.most_free_on_usable_node(scarce.name)) >= int(scarce.asked):
-                return f"it requests {asked} {scarce.name}, and no node has that much left for it"
-            asked, best = format_amount_pair(scarce.name, scarce.asked, free)
-        which = "the best node"
-        if nodes is not None:
-            frees = nodes.free_per_node(scarce.name)
-            if free < (most := int(frees[nodes.allowed].max(initial=0))) < int(scarce.asked):
-                asked, best = format_amount_pair(scarce.name, scarce.asked, free := most)
-            which += " it may use" if nodes.fits_on_disallowed_node or frees.max(initial=0) > free else ""
-        return f"it requests {asked} {scarce.name}, {which} has {best} free"
-    plugin = filter_named(reason.filter)
-    if plugin is not None and plugin.node_is:
-        return f"{where} {'is' if one else 'are'} {plugin.node_is}"
-    rules = explain_filter_refusal(state, shape, reason.filter)
-    return (
-        rules[-1 if reason.reason == EXISTING_ANTI_AFFINITY else 0]
-        if rules
-        else f"{reason.reason} on {where}"
-    )
+    which = "the best node"
+    if nodes is not None:
+        frees = nodes.free_per_node(scarce.name)
+        if free < (most := int(frees[nodes.allowed].max(initial=0))) < int(scarce.asked):
+            asked, best = format_amount_pair(scarce.name, scarce.asked, free := most)
+        if nodes.fits_on_disallowed_node or frees.max(initial=0) > free:
+            which = "the best eligible node"
+    return f"it requests {asked} {scarce.name}, and {which} has {best} free"
 
 
 def describe_oversized_request(nodes: NodeSuitability, resource: str, amount: int) -> str:
@@ -266,8 +274,8 @@ def describe_oversized_request(nodes: NodeSuitability, resource: str, amount: in
     if not 0 < nodes.largest_allocatable(resource) < amount:
         return ""
     asked, largest = format_amount_pair(resource, amount, nodes.largest_allocatable(resource))
-    which = "the largest node" if nodes.allowed.all() else "the largest node it may use"
-    return f"it requests {asked} {resource}, {which} has only {largest} in total"
+    which = "the largest node" if nodes.allowed.all() else "the largest eligible node"
+    return f"it requests {asked} {resource}, and {which} has only {largest} in total"
 
 
 def describe_main_reason(shape: ShapeFinding) -> str:

@@ -18,7 +18,7 @@ from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.state import State
 
-IS_AVOIDED = "is avoided, because it has refused Pods"
+IS_AVOIDED = "is avoided, because it has rejected Pods"
 
 
 def avoided_nodes(
@@ -62,14 +62,14 @@ def describe_avoided_node(node: str, record: NodeRefusal | DeviceErrors, now: in
         when = (
             f"until {rfc3339(record.until_us)}" if now < record.until_us else "while it reserves other nodes"
         )
-        return f"it skips {node} {when}: {describe_node_rejection(record)}"
+        return f"it skips {node} {when} because {describe_node_rejection(record)}"
     end = rfc3339(record.until_us) if now < record.until_us else "its kubelet admits the Pod that tries it"
     rejected = f"its kubelet rejected Pods of {len(record.jobs)} jobs ({DEVICE_ERROR})"
-    return f"{node} is closed until {end}: {rejected}"
+    return f"{node} is closed until {end}, because {rejected}"
 
 
 def describe_node_rejection(refusal: NodeRefusal) -> str:
     times = "" if refusal.times == 1 else f" {refusal.times} times in a row"
     if refusal.reason == BINDING_REFUSED:
-        return f"the API server refused its binding to {refusal.node}{times}"
+        return f"the API server rejected its binding to {refusal.node}{times}"
     return f"the kubelet of {refusal.node} rejected its Pods{times} ({refusal.reason})"

@@ -164,7 +164,12 @@ def describe_awaited_victims(state: State, victims: Iterable[str]) -> Phrase:
         return ()
     more = f" and {len(ending) - 1} more" if len(ending) > 1 else ""
     evicted = f"{more} to end, evicted at {rfc3339(min(since))}"
-    return ("it waits for ", RefList.of(ending[0].subject), evicted, *_describe_termination_delay(ending))
+    return (
+        "it is waiting for ",
+        RefList.of(ending[0].subject),
+        evicted,
+        *_describe_termination_delay(ending),
+    )
 
 
 def _describe_termination_delay(ending: Iterable[Pod]) -> Phrase:
@@ -196,22 +201,23 @@ def _describe_why_gated(state: State, entity: Entity) -> str:
         leaves = state.leaf_group_keys(entity.kind, entity.key)
         of_all = count_noun(sum(map(state.member_counts().created, leaves)), "member")
         verb = by_count(len(gated), "has", "have")
-        text = f"{len(gated)} of {of_all} {verb} scheduling gates, so the whole group waits"
+        text = f"{len(gated)} of {of_all} {verb} scheduling gates, so the whole group is waiting"
         return "; ".join((text, *(f"{each} does not exist" for each in _missing_group_names(state, entity))))
     if entity.gate.plugin == "GangScheduling" and root is not None:
         return _describe_unmet_quorum(state, root)
     if root is not None and root.kind == POD_GROUP and is_below_task_minimum(state, root):
-        return _describe_tasks_below_minimum(state, root)
+        return "; ".join(describe_tasks_below_minimum(state, root))
     return f"it is gated: {entity.gate.text}"
 
 
-def _describe_tasks_below_minimum(state: State, root: Group) -> str:
+def describe_tasks_below_minimum(state: State, root: Group) -> list[str]:
+    """Return a sentence for each task of a Volcano gang that has fewer Pods than its `minTaskMember`."""
     pods = Counter(dict(state.pods[key].labels).get(TASK_LABEL) for key in state.members_of(root.key).pending)
-    short = ((task, count) for task, count in root.task_minimums if pods[task] < count)
-    return "; ".join(
-        f"task {task} has {count_noun(pods[task], 'Pod')}, minTaskMember asks for {count}"
-        for task, count in short
-    )
+    return [
+        f"task {task} has {count_noun(pods[task], 'Pod')}, but minTaskMember requires {count}"
+        for task, count in root.task_minimums
+        if pods[task] < count
+    ]
 
 
 def _describe_unmet_quorum(state: State, root: Group) -> str:
@@ -220,7 +226,7 @@ def _describe_unmet_quorum(state: State, root: Group) -> str:
         return "; ".join((exist, *describe_uncounted_pods(state, root)))
     ready, groups = state.forest.count_ready_children(root.key), len(state.forest.children(root.key))
     verb = by_count(ready, "has", "have")
-    return f"{ready} of its {groups} child groups {verb} a quorum, it needs {root.min_count}"
+    return f"{ready} of its {groups} child groups {verb} a quorum, and it needs {root.min_count}"
 
 
 def describe_what_gate_awaits(state: State, entity: Entity, group: Group) -> tuple[str, ...]:
@@ -255,6 +261,19 @@ def describe_min_count_shortfall(state: State, group: Group) -> tuple[str, ...]:
     return () if lacking <= 0 else (f"{count_noun(lacking, 'group')} with a quorum",)
 
 
+def describe_minimum_and_count(state: State, group: Group) -> str:
+    """Return what follows the name of a group below its minimum: `needs 4 Pods, and only 2 exist`."""
+    if group.kind != POD_GROUP:
+        ready = state.forest.count_ready_children(group.key)
+        has = f"only {ready} {by_count(ready, 'has', 'have')}" if ready else "none has"
+        return f"needs {count_noun(group.min_count, 'group')} with enough members, and {has} enough"
+    members = state.members_of(group.key)
+    count = members.created_count
+    verbs = ("counts", "count") if members.foreign else ("exists", "exist")
+    exist = f"only {count} {by_count(count, *verbs)}" if count else f"none {verbs[0]}"
+    return f"needs {count_noun(group.min_count, 'Pod')}, and {exist}"
+
+
 def describe_missing_pods(min_count: int, members: Members) -> tuple[str, ...]:
     """Return a text such as `2 Pods` if members are missing for `min_count`; else nothing."""
     lacking = min_count - members.created_count
@@ -282,7 +301,7 @@ def describe_uncounted_pods(state: State, group: Group) -> Iterator[str]:
     ended = [pod for pod in state.pods.values() if pod.group == group.key and pod.terminal]
     if ended:
         verbs = by_count(len(ended), "has", "have"), by_count(len(ended), "does", "do")
-        yield f"{format_pod_names(ended)} {verbs[0]} ended and {verbs[1]} not count"
+        yield f"{format_pod_names(ended)} {verbs[0]} finished and {verbs[1]} not count"
     leaving = [pod for key in members.pending if (pod := state.pods[key]).deletion is not None]
     if leaving:
         verb = by_count(len(leaving), "is", "are")

@@ -168,7 +168,7 @@ class DryRunCycle:
         )
         names = [each for each in names if self.opinion is None or each not in self.opinion.judged]
         return (
-            UnknownReason(f"it does not model {' and '.join(names)}, which may decide", tuple(names))
+            UnknownReason(f"ganger does not model {' and '.join(names)}, which may decide", tuple(names))
             if names
             else None
         )

@@ -98,7 +98,7 @@ def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str
         )
         if requests[resource] > free and state.devices.class_for_extended_resource(resource) is None:
             needs, have = format_amount_pair(resource, requests[resource], free)
-            return f"it needs {needs} {resource} in all, the nodes have {have} free"
+            return f"it needs {needs} {resource} in total, and the nodes have {have} free"
     return ""
 
 

@@ -32,12 +32,14 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
     For a node on its way, `said.since` is the time of the first scale-up in a row: Karpenter replaces a
     NodeClaim that never registers. On a copy of the cluster, only refusals count that can still hold there.
     """
-    if case.state.observed is None:
-        return []
+    return [] if case.state.observed is None else case.cached(_latest_replies)
+
+
+def _latest_replies(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
     replies = []
     current_answers: dict[tuple[PodShape, ScaleUpAnswer], ScaleUpAnswer | None] = {}
-    for pod in (*unbound_pods(case), *_other_members_without_room(case)):
-        parsed = scale_up_answers(case.kube_events_about(pod.uid))
+    others = _with_answers(case, _other_members_without_room(case))
+    for pod, parsed in (*case.cached(_answers_to_unbound_pods), *others):
         answers = list(takewhile(lambda each: not _is_node_initialized(case, each.node), parsed))
         if not answers:
             continue
@@ -64,6 +66,15 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
     return replies
 
 
+def _answers_to_unbound_pods(case: Case) -> list[tuple[Pod, list[ScaleUpAnswer]]]:
+    return _with_answers(case, unbound_pods(case))
+
+
+def _with_answers(case: Case, pods: Sequence[Pod]) -> list[tuple[Pod, list[ScaleUpAnswer]]]:
+    """Return each Pod with all answers in its Events, the latest first."""
+    return [(pod, list(scale_up_answers(case.kube_events_about(pod.uid)))) for pod in pods]
+
+
 def pods_of_fixed_pools(case: Case, pods: Sequence[Pod]) -> list[Pod]:
     """Return the Pods that select existing nodes which no autoscaler manages.
 
@@ -84,8 +95,8 @@ def _shapes_that_caused_a_scale_up(case: Case) -> set[PodShape]:
     """A node group that has tried to grow for a Pod suits it, whatever the name of that group is."""
     return {
         pod.spec.shape
-        for pod in unbound_pods(case)
-        if any(answer.groups for answer in scale_up_answers(case.kube_events_about(pod.uid)))
+        for pod, answers in case.cached(_answers_to_unbound_pods)
+        if any(answer.groups for answer in answers)
     }
 
 
@@ -143,7 +154,7 @@ def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> 
     else:
         why, remedy = "is not initialized", f"check the startup taints of {node}"
     obstacle = ScaleUpObstacle(
-        f"it counts on {node}, which came {format_duration(age)} ago and {why}", remedy
+        f"it is waiting for {node}, which joined {format_duration(age)} ago and {why}", remedy
     )
     return answer._replace(coming="", obstacles=(obstacle,))
 

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -39,6 +40,8 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_count, untested_remedy
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods, pods_of_fixed_pools
+
+_HAS_ERROR: Final = "has the provider's error, which an administrator can read"
 
 
 class AutoscalerReportCheck(Check):
@@ -80,16 +83,16 @@ class AutoscalerReportCheck(Check):
         found = no_scale_up_finding(case, own_count, answer.autoscaler, obstacle, answer.said)
         if not own_count:
             member = case.job_of(pod)
-            summary = ("its gang needs ", member, ", which cannot get a new node")
+            summary = ("its gang needs ", member, ", for which ", *found.summary)
             found = replace(found, summary=summary, members=(member,))
         if answer.autoscaler == KARPENTER and _are_suitable_nodes_outside_pools(case, pod):
             found = replace(found, allows_manual_nodes=True)
         more = [(_describe_coming_nodes(coming),)] if coming else []
         if answer.autoscaler == KARPENTER and not case.has_read_kind(NODE_POOL):
-            more.append((f"its NodePools were not read: {unread_kinds_hint(case.state, [NODE_POOL.kind])}",))
+            more.append((f"the NodePools were not read ({unread_kinds_hint(case.state, [NODE_POOL.kind])})",))
         is_of_group_state = obstacle is not None and obstacle.distance <= Distance.NOT_READY
         if answer.said.reason == REFUSAL and is_of_group_state and autoscaler_status(case.state) is None:
-            more.append(("its status was not read, and its Events can lag by 5 minutes",))
+            more.append(("the autoscaler's status was not read, and its Events can lag by 5 minutes",))
         yield replace(found, clauses=(*found.clauses, *more))
 
 
@@ -136,16 +139,17 @@ def no_scale_up_finding(
 ) -> Finding:
     is_unexplained = obstacle is None and not names_cause(case, said)
     obstacle = obstacle or unknown_reason_obstacle(who)
-    clause: Phrase = (f"{who} {'adds no node' if said else 'cannot help'}: {obstacle.why}",)
-    if obstacle.provider_error:
-        clause += (_private_error(case, who, obstacle),)
+    is_unknown = obstacle == unknown_reason_obstacle(who)
+    clauses: list[Phrase] = [(_private_error(case, who, obstacle),)] if obstacle.provider_error else []
+    if 0 < count < len(case.job.pending) + len(case.job.bound):
+        clauses.append((f"{describe_pod_count(case, count)} {by_count(count, 'needs', 'need')} a new node",))
     commands = (obstacle.command,) if obstacle.command else ()
     found = Finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
         refusal=Refusal.BY_NODES,
         status=Effect.BLOCKS,
-        summary=(f"{describe_pod_count(case, count)} cannot get a new node",),
-        clauses=(clause,),
+        summary=(f"{who} {'adds no node' if said else 'cannot help'} because {obstacle.why}",),
+        clauses=tuple(clauses),
         said=said,
         remedies=(
             Remedy(kind=Fix.SCALE_UP, phrase=(obstacle.remedy,), commands=commands),
@@ -156,36 +160,37 @@ def no_scale_up_finding(
     if is_unexplained:
         return replace(
             found,
-            clauses=((f"{who} adds no node, and its message gives no reason",),),
+            summary=(f"{who} adds no node, and its message gives no reason",),
             remedies=(read_program_log_remedy(case, autoscaler_component(who)),),
             allows_manual_nodes=True,
         )
+    if is_unknown:
+        return replace(found, summary=(f"{who} adds no node, for a reason that only its message explains",))
     if obstacle.is_certain:
         return found
-    return replace(found, summary=("it needs new nodes",), clauses=((obstacle.why,),), is_unmodelled=True)
+    return replace(found, summary=(f"it needs new nodes, but {obstacle.why}",), is_unmodelled=True)
 
 
 def _private_error(case: Case, who: str, obstacle: ScaleUpObstacle) -> Private:
     """Quote a provider's error for the readers who may see where it was written."""
     error = obstacle.provider_error
     if who == KARPENTER:
-        return Private(
-            Ref.parse(f"Namespace/{NODE_CLAIM_EVENT_NAMESPACE}"), f"; its Event says {error!r}", ""
-        )
-    group = first_few(obstacle.pools)
+        namespace = Ref.parse(f"Namespace/{NODE_CLAIM_EVENT_NAMESPACE}")
+        return Private(namespace, f"its Event says {error!r}", f"an Event {_HAS_ERROR}")
+    where = f"the status of node group {first_few(obstacle.pools)}"
     status = Ref.parse(f"ConfigMap/{status_key(case.state)}")
-    return Private(status, f"; the status of node group {group} says {error!r}", "")
+    return Private(status, f"{where} says {error!r}", f"{where} {_HAS_ERROR}")
 
 
 def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Finding:
     first = min(coming, key=lambda each: each.said.since)
     age = case.now - first.said.since
     nodes = max(len({each.claim for each in coming}), min(first.node_count, len(coming)))
-    pods = describe_pod_count(case, len(coming))
+    pods, new_nodes = describe_pod_count(case, len(coming)), by_count(nodes, "a new node", "new nodes")
     found = Finding(
         code=Code.SCHEDULING_NODE_COMING,
         status=Effect.WAITS,
-        summary=(f"{pods} must wait for {by_count(nodes, 'a new node', 'new nodes')}",),
+        summary=(f"{pods} must wait for {new_nodes} from {first.autoscaler}",),
         clauses=((_describe_coming_nodes(coming),),),
         said=first.said if first.said.message else None,
         remedies=untested_remedy(
@@ -194,17 +199,15 @@ def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Findin
     )
     if age <= SCALE_UP_TIMEOUT_US:
         return found
-    late = (f"the node is overdue: the first scale-up was {format_duration(age)} ago",)
+    late = (f"{first.autoscaler} began to add a node {format_duration(age)} ago, and that node is overdue",)
     log = read_program_log_remedy(case, autoscaler_component(first.autoscaler))
-    return replace(
-        found, status=Effect.BLOCKS, is_unmodelled=True, clauses=(*found.clauses, late), remedies=(log,)
-    )
+    return replace(found, status=Effect.BLOCKS, is_unmodelled=True, summary=late, remedies=(log,))
 
 
 def _describe_coming_nodes(coming: Sequence[ScaleUpAnswer]) -> str:
     first, claims = coming[0], {each.claim for each in coming}
     return f"{first.autoscaler} " + (
-        f"starts {count_noun(len(claims), 'node')}" if len(claims) > 1 else first.coming
+        f"is starting {count_noun(len(claims), 'node')}" if len(claims) > 1 else first.coming
     )
 
 

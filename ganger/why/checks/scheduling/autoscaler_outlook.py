@@ -138,7 +138,7 @@ def _findings_if_nodes_may_come(
     if not is_unanswered:
         return [answer]
     if not lack.is_only_obstacle:  # its Pods may not have asked for nodes yet
-        return [replace(answer, clauses=answer.clauses[:1], remedies=(), is_unmodelled=False)]
+        return [replace(answer, clauses=(), remedies=(), is_unmodelled=False)]
     if autoscaler == CLUSTER_AUTOSCALER and _awaits_first_answer(case, lack.pods, lack.causes):
         return [_first_answer_finding()]
     return [*lack.on_present_nodes, answer]
@@ -162,7 +162,7 @@ def _with_zone_cures(case: Case, lack: Finding) -> Finding:
     need = _hidden_need(case, case.job.pending)
     if need is None or SINGLE_ZONE_REMEDY not in need.other_remedies:
         return lack
-    cure = f"to ask an autoscaler for nodes, if you have one: {need.remedy}; or {SINGLE_ZONE_REMEDY}"
+    cure = f"if you have an autoscaler, {need.remedy}, or {SINGLE_ZONE_REMEDY}"
     return replace(lack, remedies=(*lack.remedies, *untested_remedy(Fix.SCALE_UP, cure)))
 
 
@@ -229,7 +229,7 @@ def _prediction(
             coming,
             status=Effect.BLOCKS,
             is_unmodelled=True,
-            clauses=(*coming.clauses, (f"but {obstacle.why}",)),
+            summary=(f"{who} is adding nodes, but {obstacle.why}",),
             remedies=tuple(Remedy(kind=Fix.SCALE_UP, phrase=(each,), is_exact_repair=True) for each in cures),
         )
     if coming is not None:
@@ -245,7 +245,7 @@ def _prediction(
             no_scale_up_finding(case, lacking.total() or len(pods), who, obstacle, None), status=status
         )
         if obstacle.distance is Distance.LIMIT:  # some of its Pods may get a node
-            found = replace(found, summary=("it cannot get enough new nodes",))
+            found = replace(found, summary=(f"{who} cannot add enough nodes because {obstacle.why}",))
         return (
             found
             if is_meant or Code.SCHEDULING_RESOURCE_ABSENT in codes or not case.state.node_records
@@ -258,11 +258,8 @@ def _prediction(
     return Finding(
         code=Code.SCHEDULING_NODE_COMING,
         status=Effect.UNKNOWN,
-        summary=("it needs new nodes",),
-        clauses=(
-            (f"the present nodes are not enough, but {outlook.may_come}",),
-            *([(f"no answer of {who} to its Pods was read",)] * is_unanswered),
-        ),
+        summary=(f"it needs new nodes, and {outlook.may_come}",),
+        clauses=((f"ganger found no answer of {who} to its Pods",),) * is_unanswered,
         remedies=(ask,) * is_unanswered,
         not_judged=() if outlook.has_pools else (who,),
         is_unmodelled=is_unanswered,
@@ -285,7 +282,7 @@ def _with_halt(case: Case, obstacle: ScaleUpObstacle | None) -> ScaleUpObstacle 
     if obstacle is None:
         return HALTED
     return obstacle._replace(
-        why=f"{HALTED.why}; also, {obstacle.why}",
+        why=f"{HALTED.why}, and also {obstacle.why}",
         remedy=f"{HALTED.remedy}; and {obstacle.remedy}",
         other_remedies=tuple(f"{HALTED.remedy}; and {each}" for each in obstacle.other_remedies),
         distance=HALTED.distance,
@@ -296,7 +293,7 @@ def _priority_obstacle(pods: Sequence[Pod]) -> ScaleUpObstacle | None:
     if (priority := max(pod.spec.priority for pod in pods)) >= PRIORITY_CUTOFF:
         return None
     return ScaleUpObstacle(
-        f"by default it ignores Pods with a priority below {PRIORITY_CUTOFF}, and these Pods have {priority}",
+        f"by default it ignores Pods with a priority below {PRIORITY_CUTOFF}, and these have {priority}",
         f"submit the job with a priority of at least {PRIORITY_CUTOFF}, or lower the autoscaler's "
         "--expendable-pods-priority-cutoff",
     )
@@ -322,10 +319,8 @@ def _first_answer_finding() -> Finding:
     return Finding(
         code=Code.SCHEDULING_NODE_COMING,
         status=Effect.WAITS,
-        summary=("it needs new nodes",),
-        clauses=(
-            (f"{CLUSTER_AUTOSCALER} has not answered yet: it lets new Pods wait for up to 30 seconds",),
-        ),
+        summary=(f"it needs new nodes, and {CLUSTER_AUTOSCALER} has not answered yet",),
+        clauses=(("the autoscaler lets new Pods wait for up to 30 seconds",),),
         remedies=untested_remedy(Fix.WAIT, "wait a minute, and ask again"),
     )
 

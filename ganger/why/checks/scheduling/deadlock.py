@@ -90,9 +90,8 @@ class NodeDeadlockCheck(Check):
         lacking = describe_pending_if_same_role(job, _lacking_pod_count(job)) or count_noun(
             _lacking_pod_count(job), "more Pod"
         )
-        needs = (
-            f" uses {_format_total_request(resource, job.bound)} {resource}, and needs room for {lacking}",
-        )
+        own = _format_total_request(resource, job.bound)
+        needs = (f" uses {own} {resource}, and needs capacity for {lacking}",)
         it = "it" if is_asked else job.ref
         found = deadlock_finding(self.codes[0], it, needs, rivals, theirs, victims)
         yield structs.replace(found, resource=resource)

@@ -40,7 +40,7 @@ class PausedOrFutilePreemptionCheck(Check):
             yield Finding(
                 code=Code.SCHEDULING_WOULD_NOT_BIND,
                 status=Effect.BLOCKS,
-                summary=("it preempts nothing, because ganger could not bind it afterwards",),
+                summary=("ganger does not preempt for it, because it could not write its claims afterwards",),
                 clauses=((refusal,),),
                 said=unit.reported.refusal_quote,
             )
@@ -99,9 +99,8 @@ def _preemption_paused_finding(unit: SchedulingUnit, until: str) -> Finding:
     return Finding(
         code=Code.SCHEDULING_PREEMPTION_PAUSED,
         status=Effect.WAITS,
-        summary=(f"its preemption is paused until {until}",),
+        summary=(f"its preemption is paused until {until} because it lost the capacity that it had freed",),
         clauses=(
-            ("it has evicted Pods, but lost the freed capacity before it could start",),
             *lacks,
             ("it starts earlier if enough capacity becomes free",),
         ),

@@ -105,7 +105,8 @@ def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | Devic
     clauses += _refused_binding_clauses(case)
     if is_cause and any(isinstance(each, NodeRefusal) for each in avoided.values()):
         clauses.append(('the scheduler\'s message counts a skipped node under "Too many pods"',))
-    which = by_count(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
+    names = first_few(compress_names(nodes), 2)
+    which = f"{names}, which {by_count(len(nodes), 'has', 'have')} rejected Pods"
     return Finding(
         code=Code.SCHEDULING_NODE_AVOIDED,
         refusal=Refusal.BY_NODES,
@@ -132,7 +133,7 @@ def _node_refusals_of_job(case: Case) -> list[NodeRefusal]:
 def _refused_binding_clauses(case: Case) -> Iterator[Phrase]:
     if is_refused_on_several_nodes(refusals := case.cached(_node_refusals_of_job)):
         count = len(nodes_with_refused_binding(refusals))
-        yield (f"its bindings to {count} nodes were refused, so the cause may not be a node",)
+        yield (f"its bindings to {count} nodes were rejected, so the cause may not be a node",)
     answers = [each.message for each in refusals if each.message]
     if answers and not any(map(was_binding_refused, case.job.pending)):  # else its condition is quoted
         yield (f"the API server said: {answers[-1]}",)
@@ -146,7 +147,7 @@ def _inspect_node_remedies(case: Case, node: str, record: NodeRefusal | DeviceEr
             if is_refused_on_several_nodes(case.cached(_node_refusals_of_job))
             else f"bindings to {node}"
         )
-        look = f"check which admission policy or webhook refuses {which}"
+        look = f"check which admission policy or webhook rejects {which}"
         return untested_remedy(
             Fix.FIX_BINDING,
             look,
@@ -158,14 +159,14 @@ def _inspect_node_remedies(case: Case, node: str, record: NodeRefusal | DeviceEr
 
 def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
     """Return the finding that the job avoids faulty nodes, when only a Pod's condition shows this."""
-    is_cause, which = case.cached(is_blocked_by_avoided_nodes), "nodes that have refused Pods"
+    is_cause, which = case.cached(is_blocked_by_avoided_nodes), "nodes that have rejected Pods"
     return Finding(
         code=Code.SCHEDULING_NODE_AVOIDED,
         refusal=Refusal.BY_NODES,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
         summary=_cannot_use_nodes_summary(case, which) if is_cause else (f"ganger schedule avoids {which}",),
         clauses=(
-            ("a kubelet has rejected Pods, or a binding was refused, so such a node counts as full",),
+            ("a node counts as full once its kubelet has rejected Pods, or a binding to it has failed",),
             ("`ganger why` on the store of ganger schedule names the nodes",),
         ),
         said=unit.reported.refusal_quote if is_cause else None,
@@ -186,13 +187,13 @@ def _deprioritized_node_findings(case: Case) -> Iterator[Finding]:
     ):
         return
     last = refusals[-1]
-    clauses: list[Phrase] = [(describe_node_rejection(last),), *_refused_binding_clauses(case)]
+    clauses: list[Phrase] = [*_refused_binding_clauses(case)]
     if not is_refused_on_several_nodes(refusals):
-        clauses.append(("ganger tries that node only if no other node has room",))
+        clauses.append(("ganger tries that node only if it fits on no other node",))
     yield Finding(
         code=_REFUSES,
         status=Effect.WAITS,
-        summary=(f"it was refused on {last.node}",),
+        summary=(describe_node_rejection(last),),
         clauses=tuple(clauses),
         objects=(Ref("Node", "", last.node),),
         remedies=_inspect_node_remedies(case, last.node, last),
@@ -215,8 +216,7 @@ class UnhealthyNodeTaintCheck(Check):
                 yield Finding(
                     code=self.codes[0],
                     status=Effect.BLOCKS,
-                    summary=("a node that it could use is out of order",),
-                    clauses=((node, f" {fault}"),),
+                    summary=(node, f", which it could use, {fault}"),
                     said=said,
                     remedies=untested_remedy(
                         Fix.REPAIR_NODE,

@@ -11,6 +11,7 @@ from ganger.advising.unmodelled_reasons import (
 from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
 from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.objects import Pod
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
@@ -87,7 +88,7 @@ def _lacks_needed_member_finding(unit: SchedulingUnit) -> Finding:
     return Finding(
         code=Code.SCHEDULING_NEEDED_MEMBER,
         status=Effect.BLOCKS,
-        summary=("a member that belongs to its minimum is missing or does not fit",),
+        summary=("a member that the gang cannot start without is missing or does not fit",),
         clauses=(
             ("under the policy gpu, no other member can replace the head, index 0 or the minimum of a task",),
             ("`ganger why` on the store of ganger schedule names that member",),
@@ -108,7 +109,7 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
     if len(unit.pods) == 1 < number and (places := unit.dry_run.opinion.decision.bindings):
         room = f"the first Pod fits on {places[0].node}"
     code, clauses = Code.SCHEDULING_FITS, [room]
-    summary = pods_summary_phrase(case, number, "is not bound yet", "are not bound yet")
+    summary: Phrase = (f"{unit.scheduler} has not bound it yet, although it fits",)
     if (
         (said := unit.reported.refusal_quote)
         and said.reason == SCHEDULER_ERROR
@@ -116,7 +117,8 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
     ):
         return _scheduler_error_finding(case, said, room)
     if awaited := unit.dry_run.opinion.awaited_claim_text:
-        code, clauses, agrees = Code.SCHEDULING_NODES_CHOSEN, [f"{room}, but {awaited}"], agrees or None
+        code, clauses, agrees = Code.SCHEDULING_NODES_CHOSEN, [awaited, room], agrees or None
+        summary = ("it fits, but its volumes or devices are not ready yet",)
     elif (doubt := _reason_to_doubt_fit(unit, room)) is not None:
         return _cannot_tell_finding(
             case, unit, doubt, agrees=None if unit.dry_run.unmodelled_fields_reason else agrees or None
@@ -129,19 +131,16 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
         is_tree = unit.entity is not None and unit.entity.kind == COMPOSITE_POD_GROUP.name
         fitting = sum(pod.key not in left_out for pod in case.job.pending) if is_tree else number
         if fitting == number:
-            summary = pods_summary_phrase(
-                case, number, "was refused, but fits now", "were refused, but fit now"
-            )
-            clauses = [f"{FITS_NOW}: {room}"]
+            summary = (f"{FITS_NOW}, but {unit.scheduler} has not tried it again since rejecting it",)
         else:
-            refused = pods_summary_phrase(case, number, "was refused", "were refused")
+            rejected = pods_summary_phrase(case, number, "was rejected", "were rejected")
             who = (
                 f"{fitting} of these {by_count(fitting, 'fits', 'fit')}"
                 if fitting
                 else "other Pods of its tree fit"
             )
-            summary = (*refused, f", and only {who} now")
-        clauses.append(f"{unit.scheduler} has not tried it since")
+            summary = (*rejected, f", and only {who} now")
+            clauses.append(f"{unit.scheduler} has not tried it since")
     return Finding(
         code=code,
         status=Effect.WAITS,
@@ -169,10 +168,8 @@ def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
     return Finding(
         code=Code.SCHEDULING_ERROR,
         status=Effect.BLOCKS if time_without_progress_us(case, said) else Effect.WAITS,
-        summary=pods_summary_phrase(
-            case, len(case.job.pending), "cannot be scheduled", "cannot be scheduled"
-        ),
-        clauses=(("its scheduler runs, but its attempt ends with an error",), (f"there is room: {room}",)),
+        summary=("its scheduler fails with an error when it tries to schedule it",),
+        clauses=((f"there is enough free capacity ({room})",),),
         said=said,
         remedies=(log,),
     )
@@ -217,7 +214,7 @@ def _reason_to_doubt_refusal(unit: SchedulingUnit) -> UnknownReason | None:
         return UnknownReason(nodes.text, (UNREAD_NODES,))
     if unlisted := unit.reported.resources_left_to_extender:
         text = f"an extender of {unit.scheduler} seems to manage {first_few(unlisted)}, which no node lists"
-        return UnknownReason(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
+        return UnknownReason(f"{text}, so ganger cannot see how much is free", (CauseKind.PLUGIN.value,))
     if not unit.dry_run.agrees_with_scheduler and CauseKind.PLUGIN in map(
         classify_reason, unit.reported.unmodelled_refusal_reasons
     ):

@@ -127,7 +127,7 @@ def _no_room_in_pool_finding(case: Case, pooled: _PooledPods, anywhere: Decision
     label = describe_pool_label(pool)
     which = "with that label" if pool else "without that label"
     rule = f"its PodGroup has {label}, so KAI uses only the nodes {which}"
-    clauses: list[Phrase] = [(f"{rule}: {first_few(own)}" if own else rule,)]
+    clauses: list[Phrase] = [(f"{rule} ({first_few(own)})" if own else rule,)]
     outside = sorted({each.node for each in anywhere.bindings}.difference(own))
     if outside:
         clauses.append((f"it would fit if it could use {first_few(outside)}",))
@@ -199,7 +199,7 @@ def _no_shard_finding(pool: str) -> Finding:
     return Finding(
         code=Code.SCHEDULING_NOT_JUDGED,
         status=Effect.UNKNOWN,
-        summary=(f"KAI may have no shard for the node pool {pool}",),
-        clauses=((f"it fits in the node pool {pool}, but KAI may have no shard for that pool: {seen}",),),
+        summary=(f"it fits in the node pool {pool}, but KAI may have no shard for that pool",),
+        clauses=((seen,),),
         not_judged=("SchedulingShard",),
     )

@@ -89,20 +89,19 @@ def _decides(case: Case, group: Group, pods: Sequence[Pod], gaps: Sequence[Resou
 def _gap_finding(case: Case, group: Group, waiting: UnplacedPods, gaps: Sequence[ResourceGap]) -> Finding:
     ref = third_party_group_ref(case, group) or Ref.parse(group.subject)
     first, *others = sorted(gaps, key=lambda gap: gpus_first_key(gap.resource))
-    clauses: list[Phrase] = [("spec.minResources of ", ref, f" {_describe_gap(first)}")]
-    clauses += ((f"it also {_describe_gap(gap)}",) for gap in others)
+    clauses: list[Phrase] = [(f"it also {_describe_gap(gap)}",) for gap in others]
     clauses.append((_RULE,))
     said = None if case.unit is None else case.unit.reported.refusal_quote
     is_confirmed = said is not None and RESOURCE_GAP in said.message
     scheduler = waiting.pods[0].spec.scheduler
     if not is_confirmed and scheduler not in Coscheduling.schedulers:
-        clauses.append((f"assumed: {scheduler} runs the plugin Coscheduling",))
+        clauses.append((f"ganger assumes that {scheduler} runs the plugin Coscheduling",))
     totals = case.state.nodes.allocatable_and_used_totals()
     exceeds_cluster = any(gap.needed > totals.get(gap.resource, (0, 0))[0] for gap in gaps)
     return Finding(
         code=Code.SCHEDULING_MIN_RESOURCES,
         status=waiting.status,
-        summary=(f"less {first.resource} is free than its PodGroup's minResources ask for",),
+        summary=("spec.minResources of ", ref, f" {_describe_gap(first)}"),
         clauses=tuple(clauses),
         said=said if waiting.status is Effect.BLOCKS else None,
         agrees=is_confirmed or None,
@@ -115,7 +114,7 @@ def _gap_finding(case: Case, group: Group, waiting: UnplacedPods, gaps: Sequence
 
 def _describe_gap(gap: ResourceGap) -> str:
     needed, free = (format_amount(gap.resource, amount) for amount in (gap.needed, gap.free))
-    return f"asks for {needed} {gap.resource}, and all nodes together have {free} free"
+    return f"requires {needed} {gap.resource}, and all nodes together have {free} free"
 
 
 def _removal_remedy(case: Case, group: Group, ref: Ref) -> Remedy:

@@ -29,12 +29,13 @@ def with_cause_of_missing_members(case: Case, group: Group, finding: Finding) ->
         findings = () if job in own else findings_of(case.for_other_job(job))
         for cause in findings:
             if cause.is_blocking and cause.stage in (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION):
-                clause = (job, " has not created the missing Pods: ", *cause.summary)
-                facts = (each for each in cause.facts if each != cause.summary)
-                remedies = tuple(replace(each, edits=()) for each in cause.remedies)
-                finding = finding.with_first_clauses([clause, *facts])
                 return replace(
-                    finding, said=cause.said or finding.said, agrees=cause.agrees, remedies=remedies
+                    finding,
+                    summary=(job, " has not created the gang's other Pods because ", *cause.summary),
+                    clauses=(*cause.details, *finding.facts),
+                    said=cause.said or finding.said,
+                    agrees=cause.agrees,
+                    remedies=tuple(replace(each, edits=()) for each in cause.remedies),
                 )
     return finding
 
@@ -97,9 +98,10 @@ def explain_minimum_above_job_size(case: Case, group: Group, finding: Finding) -
     field = _size_field_of(top)
     size = (f"{field} of " if field else "", top.ref, f" {'is' if field else 'wants only'} {job.wanted}")
     if source and job.wanted is not None and job.wanted < group.min_count:
-        finding = replace(
-            finding, clauses=(*finding.clauses, (*source, f" is {group.min_count}, but ", *size))
-        )
+        mismatch = (*source, f" is {group.min_count}, but ", *size)
+        # With more members than the job wants, the two fields do not tell how many Pods are missing.
+        clauses = finding.clauses if has == job.wanted else finding.facts
+        finding = replace(finding, summary=mismatch, clauses=clauses)
     change = Remedy(kind=Fix.MATCH_SIZES, phrase=(), subjects=(group.subject,), after=str(has))
     if (lower := lower_minimum_at_source_remedy(case, change)) is None:
         return finding

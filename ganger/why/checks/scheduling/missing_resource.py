@@ -26,7 +26,7 @@ from ganger.why.checks.common.node_health import (
     read_pod_log_remedy,
     running_device_plugin_pod,
 )
-from ganger.why.checks.common.pod_faults import describe_pod_count, untested_remedy
+from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.unplaced_pods import (
     change_pod_spec_remedy,
@@ -45,6 +45,7 @@ _MIB: Final = 2**20
 
 class _ResourceFault(NamedTuple):
     code: str
+    summary: str | Phrase
     clauses: tuple[str | Phrase, ...]
     remedies: tuple[Remedy, ...]
     shortage: NodeShortage | None = None
@@ -91,7 +92,7 @@ class MissingResourceCheck(Check):
                 finding = Finding(
                     code=lack.code,
                     status=unplaced.status,
-                    summary=(f"{describe_pod_count(case, len(pods))} cannot get {resource}",),
+                    summary=phrase(lack.summary),
                     clauses=tuple(map(phrase, lack.clauses)),
                     remedies=lack.remedies,
                     resource=resource,
@@ -118,7 +119,7 @@ class MissingResourceCheck(Check):
             shortage = find_shortage(case, [Horizon.IF_EMPTY])
             if shortage is not None and shortage.rows[0].usable:
                 named = {name for nodes in shortage.rows[0].too_small for name in nodes.names}
-                clauses = () if named.issuperset(unhealthy) else sick.clauses
+                clauses = () if named.issuperset(unhealthy) else (sick.summary, *sick.clauses)
                 sick = sick._replace(clauses=clauses, shortage=shortage)
             provider = failing_driver_pod(case, resource, unhealthy)
             return _blame_failing_driver_pod(provider, sick) if provider else sick
@@ -140,9 +141,9 @@ class MissingResourceCheck(Check):
         if lack is not None and lack.code == Code.SCHEDULING_RESOURCE_MISSPELT:
             return lack
         if provider := failing_driver_pod(case, resource, allocatable):
-            none = f"no {'suitable ' if is_offered else ''}node has {resource}"
+            none = f"no {'eligible ' if is_offered else ''}node has {resource}"
             return _blame_failing_driver_pod(
-                provider, _ResourceFault(Code.SCHEDULING_DEVICE_PLUGIN_GONE, (none,), ())
+                provider, _ResourceFault(Code.SCHEDULING_DEVICE_PLUGIN_GONE, none, (), ())
             )
         return lack
 
@@ -154,64 +155,59 @@ class MissingResourceCheck(Check):
         remedy = repair_devices_remedy(to_repair)
         number = sum(lost.values())
         verb = by_count(number, "is", "are")
-        clauses = (
-            f"{number} of {capacity} {resource} {verb} unhealthy on {first_few(lost)}",
-            f"{by_count(number, 'it counts', 'they count')} as capacity, but {verb} not allocatable",
-        )
-        return _ResourceFault(Code.SCHEDULING_DEVICES_UNHEALTHY, clauses, (remedy,))
+        summary = f"{number} of {capacity} {resource} {verb} unhealthy on {first_few(lost)}"
+        clause = f"{by_count(number, 'it counts', 'they count')} as capacity, but {verb} not allocatable"
+        return _ResourceFault(Code.SCHEDULING_DEVICES_UNHEALTHY, summary, (clause,), (remedy,))
 
     def _zero_capacity_fault(
         self, case: Case, resource: str, nodes: Sequence[str], *, is_offered: bool
     ) -> _ResourceFault:
         """Diagnose nodes with capacity 0: a plugin fault if labels indicate devices, else no devices."""
-        none = (
-            f"no {'suitable ' if is_offered else ''}node has {resource}: "
-            f"its capacity is 0 on {first_few(nodes)}"
-        )
+        none = f"no {'eligible ' if is_offered else ''}node has {resource}"
+        zero = f"its capacity is 0 on {first_few(nodes)}"
         labelled = [
             node for node in nodes if _labels_indicate_devices(case.state.nodes.facts(node).labels, resource)
         ]
         if not labelled:
             remedy = f"add a node with {resource}, or check the device plugin if one has devices"
-            clauses = none, "no label there indicates such devices"
+            clauses = zero, "no label there indicates such devices"
             return _ResourceFault(
-                Code.SCHEDULING_RESOURCE_ABSENT, clauses, untested_remedy(Fix.ADD_NODES, remedy)
+                Code.SCHEDULING_RESOURCE_ABSENT, none, clauses, untested_remedy(Fix.ADD_NODES, remedy)
             )
-        return self._device_plugin_fault(case, resource, labelled, none)
+        return self._device_plugin_fault(case, resource, labelled, none, zero)
 
     def _device_plugin_fault(
-        self, case: Case, resource: str, nodes: Sequence[str], none: str
+        self, case: Case, resource: str, nodes: Sequence[str], none: str, *more: str
     ) -> _ResourceFault:
         """Diagnose why labelled nodes lack a resource: the plugin offers others or none, or is absent."""
-        tell, facts = f"the labels of {first_few(nodes)} indicate devices", case.state.nodes.facts
+        where, facts = first_few(nodes, 2), case.state.nodes.facts
+        clauses = (*more, f"the labels of {first_few(nodes)} indicate devices")
         if others := _same_vendor_resources(
             resource, (name for node in nodes for name in _device_resources_of(facts(node)))
         ):
             remedy = f"request {first_few(others)}, or configure the device plugin to offer {resource}"
-            clauses = none, f"the device plugin offers {first_few(others)} there"
+            offers = f"the device plugin on {where} offers {first_few(others, 2)} instead of {resource}"
             return _ResourceFault(
-                Code.SCHEDULING_RESOURCE_ABSENT, clauses, untested_remedy(Fix.REPAIR_DEVICES, remedy)
+                Code.SCHEDULING_RESOURCE_ABSENT, offers, more, untested_remedy(Fix.REPAIR_DEVICES, remedy)
             )
         if (plugin := running_device_plugin_pod(case, resource, set(nodes))) is not None:
-            runs = (
-                f"{tell}; ",
-                Ref.parse(plugin.subject),
-                " seems to be the device plugin: it runs, but offers none",
-            )
+            ref = Ref.parse(plugin.subject)
+            runs = (ref, f", which seems to be the device plugin, is running but offers no {resource}")
             return _ResourceFault(
-                Code.SCHEDULING_DEVICE_PLUGIN_GONE, (none, runs), (read_pod_log_remedy(plugin),)
+                Code.SCHEDULING_DEVICE_PLUGIN_GONE, runs, clauses, (read_pod_log_remedy(plugin),)
             )
         was_there = any(resource in facts(node).allocatable for node in nodes)
         verb = "restart" if was_there else "install"
         why = (
-            "so the device plugin seems to be gone"
+            f", and the device plugin on {where} seems to be gone"
             if was_there
-            else "but no device plugin has registered them"
+            else f" because no device plugin has registered the devices of {where}"
         )
         remedy = f"{verb} the device plugin and check the driver on {first_few(nodes)}"
         return _ResourceFault(
             Code.SCHEDULING_DEVICE_PLUGIN_GONE,
-            (none, f"{tell}, {why}"),
+            f"{none}{why}",
+            clauses,
             untested_remedy(Fix.REPAIR_DEVICES, remedy),
         )
 
@@ -240,7 +236,8 @@ class MissingResourceCheck(Check):
             )
             return _ResourceFault(
                 Code.SCHEDULING_RESOURCE_MISSPELT,
-                (absent, f"the nearest name that nodes have is {meant}"),
+                f"it requests {resource}, which no node has (did you mean {meant}?)",
+                (),
                 (remedy,),
             )
         install = untested_remedy(Fix.ADD_NODES, f"add nodes with {resource}, or install its device plugin")
@@ -256,10 +253,11 @@ class MissingResourceCheck(Check):
             )
             return _ResourceFault(
                 Code.SCHEDULING_RESOURCE_ABSENT,
-                (absent, f"nodes offer {first_few(others)}"),
+                absent,
+                (f"nodes offer {first_few(others)}",),
                 (*offer, without),
             )
-        return _ResourceFault(Code.SCHEDULING_RESOURCE_ABSENT, (absent,), (*install, without))
+        return _ResourceFault(Code.SCHEDULING_RESOURCE_ABSENT, absent, (), (*install, without))
 
 
 def _nodes_to_repair(
@@ -303,8 +301,11 @@ def _blame_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceF
         subjects=(provider.subject,),
         commands=(kubectl("describe", "pod", provider.name, namespace=provider.namespace),),
     )
-    fails = (ref, f" on {provider.node} fails, and seems to be its driver or device plugin")
-    return lack._replace(clauses=(*lack.clauses, fails), remedies=(repair, *lack.remedies))
+    fails = (ref, f", which seems to be the driver or device plugin of {provider.node}, is failing")
+    remedies = (repair, *lack.remedies)
+    if lack.shortage is not None:  # the count is the summary
+        return lack._replace(clauses=(*lack.clauses, fails), remedies=remedies)
+    return lack._replace(summary=(*phrase(lack.summary), ", and ", *fails), remedies=remedies)
 
 
 def _device_resources_of(node: NodeFacts) -> list[str]:
@@ -367,12 +368,9 @@ class DeviceClassResourceCheck(Check):
                 status=Effect.BLOCKS,
                 summary=(
                     *pods_summary_phrase(case, len(pods), "requests", "request"),
-                    " a resource that ganger does not allocate",
+                    f" {resource}, which only DeviceClass {served.name} provides",
                 ),
-                clauses=(
-                    (f"{resource} comes from DeviceClass {served.name}",),
-                    ("ganger schedule refuses such an extended resource, even if devices are free",),
-                ),
+                clauses=(("ganger schedule rejects such an extended resource, even if devices are free",),),
                 remedies=untested_remedy(Fix.FIX_TEMPLATE, f"{instead}, or use kube-scheduler"),
                 resource=resource,
             )
@@ -412,39 +410,35 @@ class KaiGpuMemoryCheck(Check):
             if requested := _parse_int_or_zero(annotations.get(_ANNOTATION, "")):
                 asking.setdefault(requested, []).append(pod)
         for requested, pods in sorted(asking.items()):
-            facts = map(case.state.nodes.facts, names := FreeRoom(case.state).eligible_nodes(pods[0]))
+            nodes = map(case.state.nodes.facts, names := FreeRoom(case.state).eligible_nodes(pods[0]))
             memory = {
                 name: _parse_gpu_memory_mib(each.labels.get(_LABEL, ""))
-                for name, each in zip(names, facts, strict=True)
+                for name, each in zip(names, nodes, strict=True)
                 if any(map(each.allocatable.get, GPUS))
             }
             if memory and max(memory.values()) < requested:
-                clauses, remedies = zip(*_gpu_memory_clause_remedy_pairs(memory), strict=True)
+                facts, remedies = zip(*_gpu_memory_fact_remedy_pairs(memory), strict=True)
+                requests = f"it requests {requested} MiB of one GPU"
                 yield Finding(
                     code=self.codes[0],
                     status=unplaced.status,
-                    summary=(f"{describe_pod_count(case, len(pods))} cannot get {requested} MiB of one GPU",),
-                    clauses=tuple((each,) for each in clauses),
+                    summary=(f"{requests}, but {facts[0]}",),
+                    clauses=tuple((each,) for each in facts[1:]),
                     said=case.unit.reported.refusal_quote if case.unit else None,
                     remedies=remedies,
                 )
 
 
-def _gpu_memory_clause_remedy_pairs(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
+def _gpu_memory_fact_remedy_pairs(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
     if unknown := sorted(name for name, has in memory.items() if not has):
-        text = (
-            f"label {first_few(unknown)} with {_LABEL}, in MiB for one GPU; GPU Feature Discovery does that"
-        )
+        text = f"label {first_few(unknown)} with {_LABEL}, in MiB for one GPU, as GPU Feature Discovery does"
         yield (
-            (
-                f"KAI compares {_ANNOTATION} with the label {_LABEL}, "
-                f"and finds no number on {first_few(unknown)}"
-            ),
+            f"KAI finds no number in the label {_LABEL} of {first_few(unknown)}",
             untested_remedy(Fix.LABEL_GPU_MEMORY, text, kubectl("get", "nodes", "-L", _LABEL))[0],
         )
     if most := max(memory.values()):
         yield (
-            f"by the label {_LABEL}, KAI counts at most {most} MiB for a GPU of a suitable node",
+            f"the label {_LABEL} shows KAI at most {most} MiB per GPU on the eligible nodes",
             untested_remedy(
                 Fix.LOWER_GPU_MEMORY, f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs"
             )[0],

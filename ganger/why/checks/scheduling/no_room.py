@@ -1,6 +1,6 @@
 """Pods that were tried and refused: no node has room, the attempt failed, or victims have to end first."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -24,6 +24,7 @@ from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_node
 from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
 from ganger.why.checks.scheduling.unplaced_pods import (
     blocking_group_of,
+    describe_too_few_members,
     pods_summary_phrase,
     with_cause_of_refusal,
 )
@@ -86,24 +87,20 @@ class PodsDoNotFitCheck(Check):
             who = "it" if group.subject == case.ref.subject else Ref.parse(group.subject)
             members = () if isinstance(who, str) else (who,)
             if group.kind == POD_GROUP and not case.state.forest.has_quorum(group):
-                summary = (who, " has too few Pods")
+                summary = describe_too_few_members(case, group)
             elif who != "it":
                 summary = ("the Pods of ", who, " do not fit")
         victims = () if analysis.preemption is None else analysis.preemption.victims
         if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
             members = ()
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
-            summary = pods_summary_phrase(case, number, "cannot be scheduled", "cannot be scheduled")
+            summary = (f"{unit.scheduler} fails with an error when it tries to schedule it",)
         elif _would_preempt(unit) and not _may_count_on_preemption(case, unit):
-            although = "although evicting Pods of lower priority would make room"
+            although = "although evicting Pods of lower priority would free enough capacity"
             clauses = ((f"{unit.scheduler} has not preempted, {although}",),)
         elif _would_preempt(unit):
             code, status, members = Code.SCHEDULING_PREEMPTION, Effect.WAITS, ()
-            summary = pods_summary_phrase(case, number, "waits for a preemption", "wait for a preemption")
-            which = " of lower priority" if _victims_have_lower_priority(unit, victims) else ""
-            lower = f"it fits after evicting {count_noun(len(victims), 'Pod')}{which}"
-            awaited = "its victims have not ended yet" if analysis.awaited else lower
-            clauses = (*clauses, (awaited,)) if victims else clauses
+            summary = _describe_awaited_preemption(unit, victims)
             if victims and not analysis.awaited and may_have_other_victims(case.state, case.job):
                 clauses = (*clauses, (ASSUMED_VICTIMS,))
         if (
@@ -123,11 +120,23 @@ class PodsDoNotFitCheck(Check):
             is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,
         )
         finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
+        if finding.summary != summary and finding.shortage is None and unit.group is None:
+            finding = _with_affected_pods_clause(case, number, finding)
         if code == Code.SCHEDULING_MEMBERS and len({pod.spec.scheduler for pod in unit.pods}) > 1:
             finding = replace(finding, ends_with=(Code.SCHEDULING_NO_SCHEDULER,))
         if finding.is_contention:
             finding = replace(finding, remedies=(*_fractional_gpu_remedies(unit), *finding.remedies))
         yield _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding
+
+
+def _describe_awaited_preemption(unit: SchedulingUnit, victims: Collection[str]) -> Phrase:
+    pods = count_noun(len(victims), "Pod")
+    if not victims:
+        return ("it needs a preemption to free capacity",)
+    if unit.analysis.awaited:
+        return ("the Pods that it preempted are still terminating",)
+    which = " of lower priority" if _victims_have_lower_priority(unit, victims) else ""
+    return (f"it fits only after preempting {pods}{which}",)
 
 
 def _agrees_with_scheduler(unit: SchedulingUnit) -> bool | None:
@@ -200,6 +209,14 @@ def _refused_pod_count(case: Case, unit: SchedulingUnit) -> int:
     )
 
 
+def _with_affected_pods_clause(case: Case, number: int, finding: Finding) -> Finding:
+    """Add which Pods do not fit, unless these are all Pods of the job."""
+    if number >= len(case.job.pending) + len(case.job.bound):
+        return finding
+    affected = pods_summary_phrase(case, number, "is affected", "are affected")
+    return replace(finding, clauses=(*finding.clauses, affected))
+
+
 def _with_uncreated_followers_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
     """Add a clause to `finding` if its Pod counts include follower Pods that do not exist yet.
 
@@ -232,9 +249,9 @@ def _explain_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Findi
         for name in nodes.names()
         if rule.topology in (labels := nodes.facts(name).labels)
     }
-    needs = (f"each {rule.unit} needs a {rule.topology} of its own (exclusive-topology)",)
+    needs = f"each {rule.unit} needs a {rule.topology} of its own (exclusive-topology)"
     if not domain_of:
-        return replace(finding, clauses=(needs, (f"no node has the label {rule.topology}",)))
+        return _with_exclusive_cause(finding, f"{needs}, and no node has that label")
     occupants: dict[str, Pod] = {}
     for other in case.state.pods.values():
         labels = dict(other.labels)
@@ -257,9 +274,15 @@ def _explain_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Findi
         return finding
     taken = join_first_few((Ref.parse(occupants[domain].subject),) for domain in sorted(occupants))
     more = Remedy(kind=Fix.ADD_NODES, phrase=(f"add nodes with a new value of the label {rule.topology}",))
-    return replace(
-        finding, clauses=(needs, (f"each {rule.topology} is taken: by ", *taken)), remedies=(more,)
-    )
+    finding = _with_exclusive_cause(finding, f"{needs}, and all are taken", ("they are taken by ", *taken))
+    return replace(finding, remedies=(more,))
+
+
+def _with_exclusive_cause(finding: Finding, cause: str, *clauses: Phrase) -> Finding:
+    """Replace the words about the operator's affinity by `cause`. A count stays the summary."""
+    if finding.shortage is not None:
+        return replace(finding, clauses=((cause,), *clauses))
+    return replace(finding, summary=(cause,), clauses=clauses)
 
 
 def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[ExclusivePlacement, dict[str, str]] | None:

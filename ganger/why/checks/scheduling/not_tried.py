@@ -7,14 +7,19 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.alpha_groups import WORKLOAD_OF_PODS_VERSION
 from ganger.domain.kube.kinds import POD, WORKLOAD
-from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
-from ganger.domain.kube.wording import count_noun, first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few, phrase
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.explaining.analysis import RootCause
 from ganger.explaining.misfits.devices import missing_claim_obstacles
 from ganger.interpreting.describing.figures import CauseKind
-from ganger.interpreting.describing.next_try import describe_min_count_shortfall, describe_next_attempt
+from ganger.interpreting.describing.next_try import (
+    describe_min_count_shortfall,
+    describe_next_attempt,
+    describe_tasks_below_minimum,
+    describe_uncounted_pods,
+)
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Manifest, RecreateObjects
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
@@ -32,6 +37,7 @@ from ganger.why.checks.scheduling.missing_members import (
 from ganger.why.checks.scheduling.unplaced_pods import (
     blocking_group_of,
     create_missing_objects_remedies,
+    describe_too_few_members,
     pods_summary_phrase,
 )
 
@@ -75,9 +81,7 @@ class NotAttemptedCheck(Check):
             yield Finding(
                 code="scheduling.inLine",
                 status=Effect.WAITS,
-                summary=pods_summary_phrase(
-                    case, len(case.job.pending), "was not tried yet", "were not tried yet"
-                ),
+                summary=("the scheduler has not tried it yet",),
                 clauses=((describe_next_attempt(case.state, unit.entity, case.now),),),
             )
         elif unit.scheduling_state is SchedulingState.DONE and not case.job.parts and not case.job.pods:
@@ -88,8 +92,9 @@ class NotAttemptedCheck(Check):
             )
             quorum = None if is_empty else unit.logged_analysis.quorum
             if quorum is not None and quorum.created and describe_min_count_shortfall(case.state, unit.group):
-                exist = f"{quorum.created} of {quorum.min_count} Pods exist"
-                found = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (exist,))
+                found = _not_tried_finding(
+                    unit, Code.SCHEDULING_MINIMUM, describe_too_few_members(case, unit.group)
+                )
                 yield replace(found, status=Effect.WOULD_BLOCK, ends_with=(Code.QUEUE_NOT_ADMITTED,))
 
 
@@ -100,12 +105,12 @@ def _too_few_pods_ahead_finding(case: Case, gang: Group) -> Finding:
 
 
 def _empty_group_findings(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
-    why = "no Pod names it as its group"
     if is_finished_or_remote(case):
         return
+    why = "no Pod names it as its group"
     if is_workload_admitted(case):
         why = "Kueue has admitted it, but no job was found that owns this Workload and would create its Pods"
-    yield _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has no Pods",), (why,))
+    yield _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, (why,))
 
 
 def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
@@ -121,7 +126,10 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
         if entity.gate.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
             finding = _not_tried_finding(
-                unit, "scheduling.refusedTopology", ("ganger cannot honour its topology",), (stands,)
+                unit,
+                "scheduling.refusedTopology",
+                ("it requires a topology that ganger does not support",),
+                (stands,),
             )
             instead = (
                 "require one node label for the whole gang, or make the topology a preferred or soft one"
@@ -129,7 +137,7 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
             return replace(finding, remedies=untested_remedy(Fix.FIX_TOPOLOGY, instead))
         if entity.gate.plugin == OWN_PLUGIN:
             finding = _not_tried_finding(
-                unit, Code.SCHEDULING_MINIMUM, ("its minimum cannot be read",), (stands,)
+                unit, Code.SCHEDULING_MINIMUM, ("its Pods do not declare a valid gang size",), (stands,)
             )
             return replace(
                 finding,
@@ -137,27 +145,15 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
             )
         return _missing_group_finding(unit, stands)
     if gates := sorted({gate for pod in unit.pods for gate in pod.spec.gates}):
-        gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
-        summary = pods_summary_phrase(case, gated or waiting, "has scheduling gates", "have scheduling gates")
-        if isinstance(case.record, Pod) and case.ref.kind == POD.name and not case.record.spec.gates:
-            summary = ("another Pod of its gang has scheduling gates",)
-        group = blocking_group_of(case, unit.logged_analysis.cause)
-        if group and group.subject != case.ref.subject:
-            summary = (Ref.parse(group.subject), " has Pods with scheduling gates")
-        whole = () if entity.is_pod else ((stands,),)
-        finding = _not_tried_finding(
-            unit, Code.SCHEDULING_GATES, summary, *whole, (f"nothing has removed {first_few(gates)}",)
-        )
-        return replace(finding, is_unmodelled=True)
+        return _scheduling_gates_finding(case, unit, gates)
     cause = unit.logged_analysis.cause
-    below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: ", *cause.phrase),)
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
-        lacks = pods_summary_phrase(case, waiting, "lacks a claim", "lack a claim")
-        finding = _not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, *(below or ((stands,),)))
+        facts = (_claim_not_usable_summary(case, waiting), (stands,)) if cause is None else cause.clauses
+        finding = _not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, *facts)
         return replace(finding, remedies=create_missing_objects_remedies(cause), absent=_absent_claims(case))
     if cause is not None and (group := blocking_group_of(case, cause)) is not None:
         return _tree_without_quorum_finding(case, unit, group, cause)
-    finding = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (stands,), *below)
+    finding = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, *_too_few_pods_facts(case, unit, stands))
     if _lacks_only_pods_of_other_schedulers(unit):
         return replace(finding, ends_with=(Code.SCHEDULING_NO_SCHEDULER,))
     if unit.group is None:
@@ -168,12 +164,48 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
     return explain_minimum_above_job_size(case, unit.group, finding)
 
 
+def _scheduling_gates_finding(case: Case, unit: SchedulingUnit, gates: list[str]) -> Finding:
+    which = f"the scheduling {by_count(len(gates), 'gate', 'gates')} {first_few(gates, 2)}"
+    gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
+    summary = pods_summary_phrase(case, gated or len(unit.pods), f"still has {which}", f"still have {which}")
+    members: tuple[Ref, ...] = ()
+    if isinstance(case.record, Pod) and case.ref.kind == POD.name and not case.record.spec.gates:
+        summary = (f"another Pod of its gang still has {which}",)
+    group = blocking_group_of(case, unit.logged_analysis.cause)
+    if group and group.subject != case.ref.subject:
+        members = (Ref.parse(group.subject),)
+        summary = ("Pods of ", *members, f" still have {which}")
+    clauses = [(f"{name} does not exist",) for name in _absent_groups(unit)]
+    if not all(pod.spec.gates for pod in unit.pods):
+        clauses.insert(0, ("the whole gang waits until no member has a gate",))
+    finding = _not_tried_finding(unit, Code.SCHEDULING_GATES, summary, *clauses)
+    return replace(finding, members=members, is_unmodelled=True)
+
+
+def _too_few_pods_facts(case: Case, unit: SchedulingUnit, stands: str) -> list[Phrase]:
+    """Return how many Pods the gang needs and has, and then why other Pods do not count."""
+    state, group, cause = case.state, unit.group, unit.logged_analysis.cause
+    if cause is not None and (lacking := state.group_of(cause.path[-1])) is not None:
+        group = lacking
+    if group is not None and describe_min_count_shortfall(state, group):
+        uncounted = describe_uncounted_pods(state, group) if group.kind == POD_GROUP else ()
+        return [describe_too_few_members(case, group), *map(phrase, uncounted)]
+    tasks = describe_tasks_below_minimum(state, group) if group and group.kind == POD_GROUP else []
+    return [(each,) for each in tasks or ("its gang has too few Pods", stands)]
+
+
 def _missing_claim_finding(case: Case, unit: SchedulingUnit, gate: str) -> Finding:
+    if absent := _absent_claims(case):
+        facts = [(f"{first_few(absent, 2)} {by_count(len(absent), 'was', 'were')} not found",)]
+        return replace(_not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, *facts), absent=absent)
     gated = sum(pod.key in case.state.claims.gates for pod in case.job.pending)
-    lacks = pods_summary_phrase(case, gated or len(unit.pods), "lacks a claim", "lack a claim")
-    absent = _absent_claims(case)
-    clauses = [(f"{name} was not found",) for name in absent[:MAX_SHOWN]] or [(gate,)]
-    return replace(_not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, *clauses), absent=absent)
+    summary = _claim_not_usable_summary(case, gated or len(unit.pods))
+    return _not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, summary, (gate,))
+
+
+def _claim_not_usable_summary(case: Case, count: int) -> Phrase:
+    claim = "a ResourceClaim that is missing or cannot be used"
+    return pods_summary_phrase(case, count, f"needs {claim}", f"need {claim}")
 
 
 def _absent_claims(case: Case) -> tuple[str, ...]:
@@ -201,45 +233,38 @@ def _lacking_member_count(unit: SchedulingUnit, group: Group) -> int:
 def _missing_group_finding(unit: SchedulingUnit, stands: str) -> Finding:
     """Name the missing group. Kubernetes 1.35 has no PodGroup, so there it names the Pods' Workload."""
     code = Code.SCHEDULING_MISSING_GROUP
-    unread = ", or it is not among the objects that were read" if unit.state.is_observe_only else ""
+    unread = ", or was not read" if unit.state.is_observe_only else ""
     if (reference := unit.workload_ref) is None:
-        finding = _not_tried_finding(unit, code, ("a group of it is missing",), (f"{stands}{unread}",))
-        return replace(finding, absent=_absent_groups(unit))
-    key = f"{unit.record.namespace}/{reference.name}"
-    workload = f"Workload {key} ({WORKLOAD_OF_PODS_VERSION})"
+        if not (absent := _absent_groups(unit)):
+            return _not_tried_finding(unit, code, ("its groups do not form a valid tree",), (stands,))
+        cause = unit.logged_analysis.cause
+        is_parent = cause is not None and cause.kind is CauseKind.MISSING_GROUP
+        child = Ref.parse(cause.path[1]) if cause is not None and is_parent else None
+        whose = f", the parent of {child.kind} {child.name}," if child else ""
+        finding = _not_tried_finding(unit, code, (f"{absent[0]}{whose} does not exist{unread}",))
+        return replace(finding, absent=absent)
+    key, name = f"{unit.record.namespace}/{reference.name}", f"Workload {reference.name}"
     if key not in unit.state.other_objects.get(WORKLOAD.name, {}):
-        clause = f"spec.workloadRef names {workload}, which does not exist{unread}"
-        finding = _not_tried_finding(unit, code, ("its Workload is missing",), (clause,))
-        return replace(finding, absent=(f"Workload {reference.name}",))
-    clause = f"spec.workloadRef names the pod group {reference.pod_group}, which {workload} does not have"
+        clause = f"spec.workloadRef of its Pods names that Workload ({WORKLOAD_OF_PODS_VERSION})"
+        finding = _not_tried_finding(unit, code, (f"{name} does not exist{unread}",), (clause,))
+        return replace(finding, absent=(name,))
+    summary = f"spec.workloadRef names the pod group {reference.pod_group}, which {name} does not have"
     cure = (
         f"correct workloadRef.podGroup, or recreate Workload {key} with the pod group {reference.pod_group}"
     )
-    finding = _not_tried_finding(unit, code, ("its pod group is missing",), (clause,))
+    finding = _not_tried_finding(unit, code, (summary,))
     return replace(finding, remedies=untested_remedy(Fix.CORRECT_VALUE, cure))
 
 
 def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group, cause: RootCause) -> Finding:
     """Name the group that lacks members, and then what its root lacks by that."""
-    state = case.state
-
-    def describe(each: Group) -> Phrase:
-        if each.kind == POD_GROUP:
-            needs, has = count_noun(each.min_count, "Pod"), state.members_of(each.key).created_count
-        else:
-            needs, has = (
-                f"{count_noun(each.min_count, 'group')} with a quorum",
-                state.forest.count_ready_children(each.key),
-            )
-        return Ref.parse(each.subject), f" needs {needs}, and has {has}"
-
-    who = "it" if group.subject == case.ref.subject else Ref.parse(group.subject)
-    summary = (who, f" has too few {'Pods' if group.kind == POD_GROUP else 'groups'}")
-    above = [describe(root)] if (root := state.group_of(cause.path[0])) and root is not group else []
+    root = case.state.group_of(cause.path[0])
+    above = [describe_too_few_members(case, root)] if root and root is not group else []
     finding = _not_tried_finding(
-        unit, Code.SCHEDULING_MINIMUM, summary, describe(group), *cause.clauses[1:], *above
+        unit, Code.SCHEDULING_MINIMUM, describe_too_few_members(case, group), *cause.details, *above
     )
-    finding = replace(finding, members=() if isinstance(who, str) else (who,))
+    if group.subject != case.ref.subject:
+        finding = replace(finding, members=(Ref.parse(group.subject),))
     if group.kind == POD_GROUP:
         return with_cause_of_missing_members(case, group, finding)
     return _with_missing_children(case, group, finding)

@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_duration
-from ganger.domain.kube.phrase import Phrase, RefList
+from ganger.domain.kube.phrase import Phrase, RefList, phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.objects import Group, Pod
@@ -38,7 +38,7 @@ from ganger.why.checks.shortage.demand import demands_of_entity
 from ganger.why.checks.shortage.record import exceeds_empty_nodes
 
 _LOST_NODES_MESSAGE: Final = (
-    "it has lost Pods, and other gangs hold its old nodes, or these no longer take its Pods"
+    "it has lost Pods, and its old nodes are reserved for other gangs or no longer accept its Pods"
 )
 
 
@@ -51,7 +51,8 @@ class OwnReservationCheck(Check):
     - `scheduling.holdsLater`: No nodes are reserved for the gang. It has waited less than `holdAfter`, the
       jobs in its way are expected to run too long (`holdFactor`), another gang comes first, Pods of higher
       priority kept taking its nodes, it needs capacity that is kept for another job's Pods, or it would not
-      fit even after the other jobs have ended.
+      fit even after the other jobs have finished. It is not reported if no node would accept the Pods, as
+      with a missing StorageClass.
     - `scheduling.roomKept`: Capacity is reserved for the replacement of a lost member, for the next Pod of a
       Deployment or StatefulSet, or for the Pods that follow a leader. A gang that has lost Pods keeps its
       place. See docs/reference/gpu-policy.md#a-job-keeps-its-place.
@@ -89,17 +90,13 @@ class OwnReservationCheck(Check):
         elif reservation.replaced_us is not None and case.now < reservation.replaced_us and case.job.missing:
             yield _replacement_backoff_finding(case, reservation, reservation.replaced_us)
         else:
-            where = (
-                f"for {describe_expected_pods(reservation)} on "
-                f"{first_few(compress_names(reservation.nodes))}, "
-                f"{describe_reservation_end(reservation)}"
-            )
+            nodes, end = first_few(compress_names(reservation.nodes)), describe_reservation_end(reservation)
             rules = [(facts.order.rule,) for _, facts in unfinished_job_objects(case) if facts.order]
             why = rules[:1] if reservation.purpose is ReservationPurpose.FOLLOWERS else []
             yield _reservation_finding(
                 Code.SCHEDULING_ROOM_KEPT,
-                "capacity is reserved for it",
-                (where,),
+                f"capacity on {nodes} is reserved for {describe_expected_pods(reservation)}",
+                (f"the reservation lasts {end}",),
                 *why,
                 *_blocking_job_clauses(case, _blocking_pods_by_node(case, reservation)),
             )
@@ -115,7 +112,7 @@ def _replacement_backoff_finding(case: Case, reservation: Reservation, replaced_
     nodes = first_few(compress_names(reservation.nodes))
     found = _reservation_finding(
         Code.SCHEDULING_ROOM_KEPT,
-        f"its nodes are kept until {when} the Job controller replaces its Pods",
+        f"its nodes are reserved until {when} the Job controller replaces its Pods",
         (lost,),
         (f"capacity on {nodes} is reserved {describe_reservation_end(reservation)}",),
     )
@@ -146,9 +143,11 @@ def _expired_reservation_findings(case: Case, name: str) -> Iterator[Finding]:
             f"it has not run for {format_duration(PROPER_RUN_US)} "
             f"since it lost Pods at {rfc3339(end - RETURN_US)}"
         )
-        kept = "its nodes" if record.is_disrupted else "its nodes and its wait"
+        kept = "its nodes" if record.is_disrupted else "its nodes and its place in the queue"
         rule = f"without such a run, a gang keeps {kept} for {format_duration(RETURN_US)}"
-        yield _reservation_finding("scheduling.placeLost", "its nodes are no longer kept", (run,), (rule,))
+        yield _reservation_finding(
+            "scheduling.placeLost", "its nodes are no longer reserved", (run,), (rule,)
+        )
 
 
 def _blocking_pods_by_node(case: Case, reservation: Reservation) -> dict[str, list[Pod]]:
@@ -166,7 +165,7 @@ def _blocking_job_clauses(case: Case, left: Mapping[str, list[Pod]]) -> Iterator
     if jobs := jobs_owning_pods(case, pods):
         yield (
             RefList(tuple(jobs)),
-            f" still {by_count(len(jobs), 'runs', 'run')} on {first_few(compress_names(sorted(left)))}",
+            f" {by_count(len(jobs), 'is', 'are')} still running on {first_few(compress_names(sorted(left)))}",
         )
     if (end := latest_deadline(case.state, pods, case.now)) is not None:
         whose = by_count(len(jobs), "the deadline of that job is", "the last deadline of these jobs is")
@@ -183,8 +182,7 @@ def _held_nodes_finding(case: Case, reservation: Reservation) -> Finding:
     if not left:
         return _reservation_finding(
             "scheduling.holdsNodes",
-            f"it has reserved {needed}",
-            (first_few(compress_names(reservation.nodes)),),
+            f"it has reserved {needed} ({first_few(compress_names(reservation.nodes))})",
             *since,
         )
     ready = len(reservation.nodes) - len(left)
@@ -203,18 +201,19 @@ def _why_no_reservation_findings(case: Case) -> Iterator[Finding]:
     ):
         yield _reservation_finding(
             "scheduling.holdsLater",
-            "cannot tell whether nodes are reserved for it",
+            "ganger cannot tell whether nodes are reserved for it",
             (UNLOGGED_HOLDS_MESSAGE,),
         )
     elif no_hold is not None:
-        clauses = _why_no_reservation_clauses(case, entity, no_hold)
-        yield _reservation_finding("scheduling.holdsLater", "no nodes are reserved for it", *clauses)
+        yield _no_reservation_finding(case, entity, no_hold)
 
 
 def _entity_to_reserve_nodes_for(case: Case) -> Entity | None:
     """Return the job's entry in the queue; None unless the job is below its minimum and could fit."""
     state, entity = case.state, entity_refused_by_gpu_policy(case)
     if state.policy is None or state.policy.hold_after_us is None or entity is None:
+        return None
+    if case.placement is not None and (cause := case.placement.cause) is not None and cause.is_outright:
         return None
     root, pods = state.group_of(entity.name), list(state.pending_pods_of(entity))
     if root is not None and state.has_minimum(root):
@@ -230,32 +229,40 @@ def _entity_to_reserve_nodes_for(case: Case) -> Entity | None:
     )
 
 
-def _why_no_reservation_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Phrase]:
+def _no_reservation_finding(case: Case, entity: Entity, no_hold: NoHold) -> Finding:
+    """Say why no nodes are reserved. That is a detail if no reservation could make the job fit."""
+    state, clauses, is_futile = case.state, list[Phrase](), False
+    why: Phrase = (" yet",)
     if no_hold.holder is not None:
-        yield job_of_waiting_entity(case, no_hold.holder), " comes first, and needs the same nodes"
+        holder = job_of_waiting_entity(case, no_hold.holder)
+        why = " because ", holder, " comes first and needs the same nodes"
     elif no_hold.reason is NoHoldReason.TOO_LONG:
+        why = (" because the jobs in its way are expected to run too long",)
         waited = format_duration(case.now - entity.timestamp)
-        yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
+        clauses.append((f"ganger compares their remaining time with its wait of {waited}",))
     elif no_hold.reason is NoHoldReason.PASSED:
-        holder = "it" if entity.name in case.state.gpu.setbacks.holds else "an equal gang"
-        yield (f"jobs of a higher priority kept taking the nodes that {holder} had reserved",)
+        whose = "it" if entity.name in state.gpu.setbacks.holds else "an equal gang"
+        why = (f" because jobs of a higher priority kept taking the nodes that {whose} had reserved",)
     elif no_hold.reason is NoHoldReason.KEPT_CAPACITY:
-        yield ("it needs capacity that is kept for the Pods that another job expects",)
+        why = (" because it needs capacity that is reserved for another job's next Pods",)
     elif no_hold.reason is NoHoldReason.NEVER_FITS:
-        if len(set(map(case.state.shape_of, case.state.pending_pods_of(entity)))) == 1:
-            yield ("it would not fit after the jobs that can end have ended",)
+        is_futile = len(set(map(state.shape_of, state.pending_pods_of(entity)))) == 1
+        if is_futile:
+            why = (" because it will not fit even when the running jobs finish",)
         else:  # Pods are placed one by one and never moved, which can miss a placement
-            yield ("ganger would find no placement for it after the jobs that can end have ended",)
-            yield ("its Pods differ, so a placement may exist",)
+            why = (" because ganger finds no placement for it even when the running jobs finish",)
+            clauses.append(("its Pods differ, so a placement may exist",))
     if no_hold.until_us is not None:
-        yield (f"ganger can reserve nodes for it from {rfc3339(no_hold.until_us)} at the earliest",)
+        clauses.append((f"ganger can reserve nodes for it from {rfc3339(no_hold.until_us)} at the earliest",))
+    summary = phrase("no nodes are reserved for it", why)
+    return replace(_reservation_finding("scheduling.holdsLater", summary, *clauses), is_detail=is_futile)
 
 
-def _reservation_finding(code: str, summary: str, *clauses: Phrase) -> Finding:
+def _reservation_finding(code: str, summary: str | Phrase, *clauses: Phrase) -> Finding:
     return Finding(
         code=code,
         status=Effect.WAITS,
-        summary=(summary,),
+        summary=phrase(summary),
         clauses=clauses,
         results_from=("binding.failed", "binding.short"),
         topic=Topic.NOTE if code == Code.SCHEDULING_ROOM_KEPT else None,

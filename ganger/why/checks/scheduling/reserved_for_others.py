@@ -31,9 +31,8 @@ from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
 from ganger.why.checks.scheduling.daemon_set_pods import daemon_pods_in_the_way
-from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 
-UNLOGGED_HOLDS_MESSAGE = "the release of ganger that refused it did not log its reservations"
+UNLOGGED_HOLDS_MESSAGE = "the release of ganger that rejected it did not log its reservations"
 
 _MAX_DESCRIBED = 2
 _NO_LIMIT = 2**31
@@ -55,7 +54,9 @@ class ReservedForOthersCheck(Check):
             yield from _reported_reservation_findings(case)
             yield from _unlogged_reservation_findings(case)
             return
-        clauses = [_describe_reservation(case, *each) for each in taken[:_MAX_DESCRIBED]]
+        summary, end_of_first = _describe_reservation(case, *taken[0])
+        clauses = [end_of_first]
+        clauses += (fact for each in taken[1:_MAX_DESCRIBED] for fact in _describe_reservation(case, *each))
         if len(taken) > _MAX_DESCRIBED:
             clauses.append(
                 (f"nodes are also reserved for {count_noun(len(taken) - _MAX_DESCRIBED, 'more gang')}",)
@@ -68,9 +69,7 @@ class ReservedForOthersCheck(Check):
             code=self.codes[0],
             status=Effect.BLOCKS if is_cause and not ends else Effect.WAITS,
             refusal=Refusal.BY_NODES,
-            summary=_reserved_nodes_summary(case)
-            if is_cause
-            else ("some nodes are reserved for another gang",),
+            summary=summary,
             clauses=tuple(clauses),
             objects=tuple(
                 Ref("Node", "", node)
@@ -78,12 +77,6 @@ class ReservedForOthersCheck(Check):
                 for node in nodes[:_MAX_DESCRIBED]
             ),
         )
-
-
-def _reserved_nodes_summary(case: Case) -> Phrase:
-    return pods_summary_phrase(
-        case, len(case.job.pending), "cannot use reserved nodes", "cannot use reserved nodes"
-    )
 
 
 def _latest_backfill_deadline(case: Case) -> int | None:
@@ -124,10 +117,7 @@ def _daemon_pod_findings(case: Case) -> Iterator[Finding]:
         code=ReservedForOthersCheck.codes[0],
         status=Effect.BLOCKS,
         refusal=Refusal.BY_NODES,
-        summary=pods_summary_phrase(
-            case, len(case.job.pending), "does not fit beside a DaemonSet", "do not fit beside a DaemonSet"
-        ),
-        clauses=((f"capacity on {where} is reserved for ", *which),),
+        summary=(f"the capacity that it needs on {where} is reserved for ", *which),
         said=case.unit.reported.refusal_quote,
     )
 
@@ -143,11 +133,8 @@ def _reported_reservation_findings(case: Case) -> Iterator[Finding]:
         yield Finding(
             code=ReservedForOthersCheck.codes[0],
             status=Effect.WAITS,
-            summary=_reserved_nodes_summary(case),
-            clauses=(
-                ("there is free capacity, but ganger schedule has reserved some for another job",),
-                ("`ganger why` on its store names that job",),
-            ),
+            summary=("ganger schedule has reserved the free capacity that it needs for another job",),
+            clauses=(("`ganger why` on the store of ganger schedule names that job",),),
             said=unit.reported.refusal_quote,
         )
 
@@ -225,27 +212,19 @@ def _blocking_reservations(case: Case) -> list[tuple[Reservation, list[str]]]:
     return [(each, nodes) for each, nodes in found if nodes]
 
 
-def _describe_reservation(case: Case, reservation: Reservation, nodes: list[str]) -> Phrase:
+def _describe_reservation(case: Case, reservation: Reservation, nodes: list[str]) -> tuple[Phrase, Phrase]:
+    """Say for whom `nodes` are reserved, and then since or until when."""
     state, where = case.state, first_few(compress_names(nodes))
     if reservation.purpose is ReservationPurpose.LONG_WAIT:
         job = job_of_waiting_entity(case, reservation.entity)
         verb, waited = by_count(len(nodes), "is", "are"), format_duration(case.now - reservation.since_us)
-        return (f"{where} {verb} reserved for ", job, f", which has waited {waited}")
-    if reservation.entity in state.gpu.lost_replicas:
-        return (
-            f"capacity on {where} is reserved for the next Pod of ",
-            Ref.parse(reservation.entity),
-            f", {describe_reservation_end(reservation)}",
-        )
-    job = next(
-        iter(jobs_owning_pods(case, state.bound_pods_below(*reservation.entity.split("/", 1))[:1])),
-        Ref.parse(reservation.entity),
-    )
-    return (
-        f"capacity on {where} is reserved for {describe_expected_pods(reservation)} of ",
-        job,
-        f", {describe_reservation_end(reservation)}",
-    )
+        return (f"{where} {verb} reserved for ", job), (f"that job has waited {waited}",)
+    job, pods = Ref.parse(reservation.entity), "the next Pod"
+    if reservation.entity not in state.gpu.lost_replicas:
+        members = state.bound_pods_below(*reservation.entity.split("/", 1))
+        job, pods = next(iter(jobs_owning_pods(case, members[:1])), job), describe_expected_pods(reservation)
+    end = (f"that reservation lasts {describe_reservation_end(reservation)}",)
+    return (f"capacity on {where} is reserved for {pods} of ", job), end
 
 
 def describe_expected_pods(reservation: Reservation) -> str:
@@ -256,7 +235,7 @@ def describe_expected_pods(reservation: Reservation) -> str:
 
 def describe_reservation_end(reservation: Reservation) -> str:
     if reservation.until_us is None:
-        return "until the gang is whole"
+        return "until the gang is complete"
     later = reservation.return_end_us if (reservation.return_end_us or 0) > reservation.until_us else None
     return f"until {rfc3339(reservation.until_us)}" + (
         f", or at most until {rfc3339(later)} if its new Pods wait" if later else ""

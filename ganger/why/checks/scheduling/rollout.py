@@ -81,32 +81,29 @@ class StalledRolloutCheck(Check):
         limits, old, new, job = stalled.limits, stalled.old, stalled.new, stalled.case.job
         stay: Phrase = (
             *join_first_few((Ref.parse(pod.subject),) for pod in old),
-            f" {by_count(len(old), 'stays', 'stay')} until a new Pod is ready, as maxUnavailable ",
+            f" {by_count(len(old), 'stays', 'stay')} until a new Pod is ready, because maxUnavailable ",
             f"is {limits.unavailable} of {count_noun(limits.replicas, 'replica')}",
         )
         group = case.state.groups.get(new[0].group or "") if new else None
         members = 0 if group is None else case.state.members_of(group.key).created_count
         if group is not None and members < group.min_count <= limits.replicas and not job.missing:
-            summary = "its rollout waits for a gang that the surge cannot fill"
-            why = f"the gang needs {group.min_count} new Pods, and the rollout creates only {members}"
+            summary = f"its gang needs {group.min_count} new Pods, and the rollout creates only {members}"
             remedies = _rollout_remedies(stalled, group.min_count)
             whole_gang = {new[0].spec.shape: group.min_count}
             if FreeRoom(case.state).count_fitting_shapes(whole_gang) >= group.min_count:
                 edits = stalled.replica_set_edits(new=group.min_count, keeps_old=True)
                 remedies.insert(0, _rolling_update_remedy(stalled, "maxSurge", group.min_count, edits))
         elif lacks := _shortage_caused_by_old_pods(stalled):
-            summary = f"its rollout waits for the {lacks} of its own old {by_count(len(old), 'Pod', 'Pods')}"
-            why, remedies = (
-                "a new Pod can start only when an old Pod has ended",
-                _rollout_remedies(stalled, 1),
-            )
+            own = by_count(len(old), "Pod is", "Pods are")
+            summary = f"its rollout needs the {lacks} that its own old {own} still using"
+            remedies = _rollout_remedies(stalled, 1)
         else:
             return
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
             summary=(summary,),
-            clauses=((why,), stay),
+            clauses=(stay,),
             remedies=tuple(remedies),
             is_unmodelled=True,
         )
@@ -119,7 +116,9 @@ def _next_step_finding(rollout: _Rollout) -> Finding:
         code=Code.SCHEDULING_ROLLOUT,
         status=Effect.UNKNOWN,
         summary=("its rollout may not remove enough old Pods",),
-        clauses=(("a new Pod needs the room of old Pods, and the controller chooses which it removes",),),
+        clauses=(
+            ("a new Pod needs capacity that old Pods use, and the controller chooses which to remove",),
+        ),
     )
     if not _each_old_pod_frees_room(rollout):
         return found
@@ -127,7 +126,7 @@ def _next_step_finding(rollout: _Rollout) -> Finding:
         found,
         status=Effect.WAITS,
         summary=("its rollout has yet to remove an old Pod",),
-        clauses=(("a new Pod then fits",),),
+        clauses=(("a new Pod will fit once it has",),),
         remedies=(Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=(f"wait: {goes_on}",)),),
     )
 

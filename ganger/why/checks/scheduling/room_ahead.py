@@ -127,7 +127,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
         yield replace(_cannot_tell_finding(*unknown), ends_with=causes)
     elif opinion is None:
         if shortage := total_shortage_of_gated_gang(case):
-            yield _build_room_finding(status, "there is no room for it", (shortage,))
+            yield _build_room_finding(status, shortage)
     elif not opinion.refuses:
         yield _fits_finding(case, plan, opinion, dry_run)
     elif victims := opinion.decision.attempt.victims:
@@ -172,7 +172,7 @@ def _fits_finding(
 ) -> Finding:
     fits = opinion.fitting_pods_text
     if plan.is_led:
-        summary = f"there is room for {_LEADER_AND_FOLLOWERS}"
+        summary = f"{_LEADER_AND_FOLLOWERS} would fit on the nodes"
         return _build_room_finding(Effect.CLEARED, summary, (f"{fits}, and those that follow",))
     queued = queued_workload(case)
     is_judged_in_queue = queued is not None and bool(queued.objects.flavors)
@@ -185,19 +185,19 @@ def _fits_finding(
         return finding  # the nodes of an earlier moment cannot confirm a refusal for quota
     finding = replace(finding, agrees=_agreement_with_queue(dry_run))
     if finding.agrees and (scheduler := _gating_scheduler(dry_run)):
-        clauses = ((f"{FITS_NOW}: {fits}",), (f"{scheduler} has not let it into its queue since",))
-        return replace(finding, code=Code.SCHEDULING_FITS_NOW, clauses=clauses)
+        summary = f"{FITS_NOW}, but {scheduler} has not admitted it since rejecting it"
+        return replace(finding, code=Code.SCHEDULING_FITS_NOW, summary=(summary,))
     return finding
 
 
 def _no_room_finding(case: Case, plan: "PlannedJob", opinion: DryRunDecision, status: Effect) -> Finding:
     summary = (
-        f"there is no room for {_LEADER_AND_FOLLOWERS}"
+        f"{_LEADER_AND_FOLLOWERS} would not fit on the nodes"
         if plan.is_led
         else _describe_how_many_pods_fit(opinion, "remaining Pod" if case.job.bound else "Pod")
     )
     if flavors := _restricting_flavors(case):  # the nodes of another flavor may have room
-        clause = (f"only the nodes of its flavor count: {flavors}",)
+        clause = (f"only the nodes of its flavor {flavors} count",)
         return _build_room_finding(status, f"{summary} in flavor {flavors}", clause)
     return _build_room_finding(status, summary)
 
@@ -230,35 +230,36 @@ def _restricting_flavors(case: Case) -> str:
 
 
 def _describe_how_many_pods_fit(opinion: DryRunDecision, noun: str = "Pod") -> str:
-    """Return text like `there is room for only 1 of its 2 Pods`."""
+    """Return text like `only 1 of its 2 Pods would fit`."""
     decision = opinion.decision
     wanted = len(decision.pods)
     leaves = (each for each in decision.attempt.groups if each.group.startswith(f"{POD_GROUP}/"))
     fit = len(decision.bindings) or sum(each.placed for each in leaves)
     pods = noun if wanted == 1 else f"{wanted} {noun}s"
     if not opinion.refuses and fit >= wanted:
-        return f"there is room on the nodes for its {pods}"
+        return f"its {pods} would fit on the nodes"
     if 0 < fit < wanted:
-        return f"there is room for only {fit} of its {pods}"
-    return f"there is no room for its {pods}"
+        return f"only {fit} of its {pods} would fit"
+    return f"its {pods} would not fit"
 
 
 def _room_by_preemption_finding(victims: int, status: Effect, dry_run: DryRunCycle | None) -> Finding:
     scheduler = _gating_scheduler(dry_run)
-    caveat = f", but {scheduler} evicts none for a gang that it has not admitted" if scheduler else ""
+    caveat = f", and {scheduler} does not preempt for a gang that it has not admitted" if scheduler else ""
     return Finding(
         code=Code.SCHEDULING_ROOM_BY_PREEMPTION,
         status=status if scheduler else Effect.CLEARED,
         refusal=Refusal.BY_NODES,
-        summary=("there is room only after a preemption",),
-        clauses=((f"it would fit after evicting {count_noun(victims, 'Pod')} of lower priority{caveat}",),),
+        summary=(
+            f"it would fit only after preempting {count_noun(victims, 'Pod')} of lower priority{caveat}",
+        ),
         agrees=_agreement_with_queue(dry_run),
     )
 
 
 def _cannot_tell_finding(why: str, names: tuple[str, ...] = ()) -> Finding:
     return replace(
-        _build_room_finding(Effect.UNKNOWN, "ganger cannot tell whether there is room", (why,)),
+        _build_room_finding(Effect.UNKNOWN, "ganger cannot tell whether its Pods would fit", (why,)),
         not_judged=names,
     )
 

@@ -72,23 +72,24 @@ class AbsentSchedulerCheck(Check):
         state, status = case.state, unplaced.status
         if state.observed is None:
             served = sorted(state.config.scheduler_names)
-            summary = f"no scheduler is called {name}"
-            clauses = [f"schedulerName is {name}, and this cluster has only {first_few(served)}"]
+            summary = f"its schedulerName is {name}, and no scheduler has that name"
+            clauses = [f"this cluster has only {first_few(served)}"]
         else:
             served = sorted(
                 {*_last_activity_by_scheduler(state), *state.schedules, DEFAULT_SCHEDULER} - {name}
             )
             waited = case.now - min(pod.created_us for pod in pods)
-            summary = f"no scheduler called {name} seems to run"
-            which = "since this job came" if name in _last_activity_by_scheduler(state) else "that was read"
-            clauses = [f"schedulerName is {name}, which has bound or refused no Pod {which}"]
+            summary = f"no scheduler called {name} seems to be running"
+            was_active = name in _last_activity_by_scheduler(state)
+            which = "since this job was created" if was_active else "that ganger has read"
+            clauses = [f"schedulerName is {name}, which has not bound or rejected any Pod {which}"]
             if unplaced.is_ahead:
-                status, summary = Effect.UNKNOWN, f"nothing shows that a scheduler called {name} runs"
+                status, summary = Effect.UNKNOWN, f"nothing shows that a scheduler called {name} is running"
             elif waited < _RESPONSE_TIMEOUT_US:
                 status, summary = Effect.WAITS, f"no scheduler called {name} has answered yet"
                 clauses.append(f"after {format_duration(waited)}, it may be absent or only slow")
             else:
-                clauses.append(f"it has said nothing of this job for {format_duration(waited)}")
+                clauses.append(f"it has not responded to this job for {format_duration(waited)}")
         other = next(iter(get_close_matches(name, served, 1, 0.8)), None)
         other = other or (DEFAULT_SCHEDULER if DEFAULT_SCHEDULER in served else served[0])
 
@@ -166,9 +167,9 @@ def _mixed_schedulers_finding(case: Case, mixed: _MixedMembers, status: Effect) 
     return Finding(
         code=Code.SCHEDULING_NO_SCHEDULER,
         status=status,
-        summary=("the members of its gang name different schedulers",),
+        summary=(f"the members of its gang name different schedulers ({names} and {mixed.scheduler})",),
         clauses=(
-            (f"schedulerName is {names} in {pods}, but {mixed.scheduler} in the other members",),
+            (f"schedulerName is {names} in {pods}",),
             ("all members must name the same scheduler",),
         ),
         remedies=(_one_scheduler_remedy(case, mixed),),
@@ -199,10 +200,10 @@ def _installation_evidence(case: Case, name: str) -> Iterator[Phrase]:
     if (pod := _find_scheduler_pod(case, name)) is not None:
         ref = Ref.parse(pod.subject)
         if is_pod_running_well(case, pod):
-            yield (ref, " runs")
+            yield (ref, " is running")
         else:
             obstacle = diagnose_obstacle(case, ref)
-            yield (ref, " exists, but does not run", obstacle.reason if obstacle else "")
+            yield (ref, " exists, but is not running", obstacle.reason if obstacle else "")
     if (
         last := _last_event_time_by_reporter(case.state).get(name)
     ) is not None and case.now - last < _RESPONSE_TIMEOUT_US:

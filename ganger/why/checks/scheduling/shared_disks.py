@@ -43,7 +43,7 @@ def shared_disk_findings(case: Case) -> Iterator[Finding]:
         by_size = sorted(users, key=lambda pod: pod.spec.shape.requests, reverse=True)
         needed = by_size[_count_spare_pods(case, pods) :]
         if len(needed) > 1 and _is_one_node_disk(case, key) and (why := _why_not_on_one_node(case, needed)):
-            yield _finding(case, key, users, f"they need several nodes, since {why}")
+            yield _finding(case, key, users, f"they need several nodes because {why}")
 
 
 def findings_of_simulated_placement(case: Case) -> Iterator[Finding]:
@@ -61,10 +61,10 @@ def findings_of_simulated_placement(case: Case) -> Iterator[Finding]:
         if is_disk is None:
             doubt = f"{placement}, and no CSIDriver says whether the volume must be attached"
         elif why := _why_not_on_one_node(case, users):
-            yield _finding(whole, key, users, f"they need several nodes, since {why}")
+            yield _finding(whole, key, users, f"they need several nodes because {why}")
             continue
         else:
-            doubt = f"{placement}; a required pod affinity would keep them on the same node"
+            doubt = f"{placement}, unless a required pod affinity keeps them on the same node"
         yield replace(_finding(whole, key, users, doubt), status=Effect.UNKNOWN)
 
 
@@ -75,13 +75,10 @@ def findings_of_disks_in_use(case: Case) -> Iterator[Finding]:
     for key, (pod, holder) in _claims_used_on_other_nodes(case).items():
         claim = Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{key}")
         use = claim, " is ReadWriteOnce, and ", Ref.parse(holder.subject), f" uses it on {holder.node}"
-        wait = f"; on {pod.node}, the new Pod would wait until the volume is free"
-        cure = "; to run both, keep them on one node, or use a ReadWriteMany volume"
+        wait = f"on {pod.node}, the new Pod would wait until the volume is free"
+        cure = "to run both, keep them on one node, or use a ReadWriteMany volume"
         yield Finding(
-            code=Code.SCHEDULING_SHARED_DISK,
-            status=Effect.UNKNOWN,
-            summary=("when its volume will be free",),
-            clauses=((*use, wait, cure),),
+            code=Code.SCHEDULING_SHARED_DISK, status=Effect.UNKNOWN, summary=use, clauses=((wait,), (cure,))
         )
 
 
@@ -121,8 +118,12 @@ def shared_disk_fault(case: Case, pod: Pod, event: Quoted | None) -> PodFault | 
             nodes = first_few(sorted({str(each.node) for each in users}))
             return PodFault(
                 Code.STARTUP_ATTACH_FAILED,
-                "cannot attach a volume",
-                (_sharing_clause(key, users), (f"they are on {nodes}",)),
+                (
+                    "its Pods are on different nodes, but share ",
+                    Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{key}"),
+                    ", which is ReadWriteOnce",
+                ),
+                ((f"{len(users)} Pods use the volume on {nodes}, and only one node can attach it",),),
                 whole.cached(partial(_cures, users=users), (_cures, key)),
                 error,
             )
@@ -220,15 +221,15 @@ def _finding(case: Case, key: str, users: Sequence[Pod], why: str) -> Finding:
     return Finding(
         code=Code.SCHEDULING_SHARED_DISK,
         status=Effect.WOULD_BLOCK,
-        summary=("its Pods share a volume that only one node can attach",),
-        clauses=(_sharing_clause(key, users), (why,)),
+        summary=_sharing_clause(key, users),
+        clauses=((why,),),
         remedies=_cures(case, users),
     )
 
 
 def _sharing_clause(key: str, users: Sequence[Pod]) -> Phrase:
     claim = Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{key}")
-    return claim, f" is ReadWriteOnce, for one node only, and {len(users)} Pods of the job use it"
+    return f"{len(users)} of its Pods share ", claim, ", which is ReadWriteOnce and attaches to one node only"
 
 
 def _cures(case: Case, users: Sequence[Pod]) -> tuple[Remedy, ...]:

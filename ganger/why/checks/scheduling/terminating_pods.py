@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.phrase import Ref, RefList
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
@@ -50,12 +50,14 @@ class BlockedByTerminatingPodsCheck(Check):
             return
         if not (blockers := _blocking_stuck_pods(case, stuck)):
             return
-        who = by_count(len(blockers), "a Pod that is", "Pods that are")
+        who = RefList.of(*(pod.subject for pod in blockers[:1]))
+        more = f" and {len(blockers) - 1} more are" if blockers[1:] else " is"
+        still = f"stuck in Terminating and still {by_count(len(blockers), 'uses', 'use')}"
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
             refusal=Refusal.BY_NODES,
-            summary=(f"the capacity that it needs is used by {who} stuck in Terminating",),
+            summary=(who, f"{more} {still} the capacity that it needs"),
             clauses=(describe_stuck_pods(state, blockers),),
             objects=tuple(Ref.parse(pod.subject) for pod in blockers[:3]),
             remedies=tuple(replace(each, stops_no_work=True) for each in stuck_pod_remedies(state, blockers)),
@@ -129,7 +131,7 @@ class OwnPodsStuckTerminatingCheck(Check):
         then = f"ganger counts {them} as lost, and does not wait for {them}"
         if job.missing:
             have = by_count(count, "it has", "they have")
-            then = f"its controller has not replaced {them}, and may wait until {have} ended"
+            then = f"its controller has not replaced {them}, and may wait until {have} terminated"
         who = "it" if case.ref.kind == "Pod" and len(job.pods) == 1 else f"{count} of its Pods"
         yield Finding(
             code=self.codes[0],

@@ -11,6 +11,7 @@ from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.explaining.analysis import Analysis, RootCause
 from ganger.interpreting.describing.figures import CauseKind, VerdictKind
+from ganger.interpreting.describing.next_try import describe_minimum_and_count
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.edits import Edit, RecreateObjects, Rewrite
 from ganger.interpreting.findings.finding import Effect, Finding, Refusal, Remedy
@@ -19,6 +20,7 @@ from ganger.interpreting.findings.shortage import Horizon
 from ganger.interpreting.workloads.jobs.job_view import JobView
 from ganger.interpreting.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
+from ganger.why.case.group_names import subgroup_name, third_party_group_ref
 from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.shortage.record import find_shortage
 
@@ -125,6 +127,26 @@ def refusal_cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:
     return analysis.cause.clauses
 
 
+def describe_too_few_members(case: Case, group: Group) -> Phrase:
+    """Return a sentence such as `PodGroup train needs 4 Pods, and only 2 exist`."""
+    ref = third_party_group_ref(case, group) if group.foreign else Ref.parse(group.subject)
+    who = "it" if case.ref in (ref, Ref.parse(group.subject)) else ref or "its gang"
+    if group.foreign and group.parent:
+        who = subgroup_name(case, group) or who
+    return who, f" {describe_minimum_and_count(case.state, group)}"
+
+
+def _summary_of_refusal(case: Case, cause: RootCause) -> Phrase:
+    """Return the cause in one sentence. In a tree, it names the group that it is about."""
+    if (group := blocking_group_of(case, cause)) is None or cause.kind is CauseKind.MEMBERS:
+        return cause.summary
+    if cause.kind is CauseKind.MINIMUM and not case.state.forest.has_quorum(group):
+        return describe_too_few_members(case, group)
+    if group.subject == case.ref.subject:
+        return cause.summary
+    return Ref.parse(group.subject), " does not fit because ", *cause.summary
+
+
 def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> Finding:
     """Give `finding` the cause of a refused attempt: the shortage, or else the filter that has refused it.
 
@@ -146,6 +168,8 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
         )
         if is_countable or repeats_disk:
             clauses = cause.remarks
+    elif cause is not None and finding.needs_change:
+        finding, clauses = replace(finding, summary=_summary_of_refusal(case, cause)), cause.details
     finding = replace(finding, clauses=(*clauses, *finding.clauses), refusal=refusal)
     if cause is not None:
         lacks_room = shortage is not None or cause.kind is CauseKind.RESOURCES
@@ -166,8 +190,7 @@ def _kind_of_refusal(analysis: Analysis) -> Refusal:
     cause = analysis.cause
     if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
         return Refusal.OUTRIGHT
-    is_outright = cause is not None and (cause.kind is CauseKind.MEMBERS or cause.has_unusable_claim)
-    return Refusal.OUTRIGHT if is_outright else Refusal.BY_NODES
+    return Refusal.OUTRIGHT if cause is not None and cause.is_outright else Refusal.BY_NODES
 
 
 def create_missing_objects_remedies(cause: RootCause | None) -> tuple[Remedy, ...]:
