@@ -44,13 +44,18 @@ class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
     outlook: Outlook | None
     """Whether waiting could be enough then. None if the gang ran, and only further Pods waited."""
     summary: str
-    """The main finding in a few words, with the figures of that position."""
+    """The cause in one sentence, with the figures of that position."""
     detail: str
     """One further fact of that finding, such as `n3 is cordoned`. Empty if the summary is enough."""
 
     @property
     def text(self) -> str:
-        return f"{self.summary}; {self.detail}" if self.detail else self.summary
+        return self.summary
+
+    @property
+    def further_fact(self) -> str:
+        """Return the `detail` if it adds something to the summary."""
+        return "" if self.detail in self.summary else self.detail
 
 
 class Rejection(msgspec.Struct, frozen=True, kw_only=True):

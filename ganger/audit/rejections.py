@@ -50,8 +50,8 @@ LONGEST_SERVER_DEADLINE_S: Final = 50
 _MOST_EXAMINED: Final = 16_000
 
 WAITING_NOTE: Final = (
-    "A job that nobody has tried has no rejection, and a scheduler may not repeat an old rejection. "
-    "For all jobs that waited at a time, run `ganger why -A --at TIME`."
+    "A job can wait without a new rejection, for example behind a scheduling gate or another job. "
+    "To list all jobs that were waiting at a time, run `ganger why -A --at TIME`."
 )
 SNAPSHOT_NOTE: Final = (
     "This source has only the last rejection of each gang, with the time at which the cluster was read. "
@@ -298,7 +298,7 @@ def rejection_notes(
     if examiner is not None:
         yield from sorted(examiner.notes)
     if is_empty and wanted.cause and examiner is not None and examiner.codes:
-        yield f"The rejections have only other causes: {', '.join(sorted(examiner.codes))}."
+        yield f"The rejections have other causes: {', '.join(sorted(examiner.codes))}."
     if is_empty and wanted.namespace and (others := _other_namespaces(cluster, wanted)):
         yield f"Other namespaces have rejections: {first_few(others)}."
     if wanted.until and not period.last and (start := log_start_time(cluster.log)):
@@ -308,17 +308,18 @@ def rejection_notes(
     if period.after < cluster.log.position_before_start():
         yield f"Earlier rejections were pruned, or not exported: {describe_log_start(cluster)}."
         if cluster.is_observed and wanted.stage != Stage.SCHEDULING:
-            yield "A refusal that began earlier is listed only from its next repeat, if it has one."
+            yield "A rejection that began earlier is listed only if it was repeated later."
     head = cluster.log.head()
     if head.position and head.at < period.since_us:
         yield f"The log ends before this period, at {rfc3339(head.at)}."
-    yield from gap_notes(cluster.log, period.since_us, period.until_us)
+    yield from gap_notes(cluster.log, period.since_us, period.until_us, with_first_list=False)
     yield from stopped_recorder_notes(cluster, period.until_us)
     if wanted.can_see_namespace is not None and not wanted.namespace and wanted.object is None:
         yield PARTIAL_NOTE
     if wanted.reason and is_empty:
         yield "The reason must be a whole text, such as `Insufficient cpu`. Count by reason to see all texts."
-    yield WAITING_NOTE
+    if is_empty and not (wanted.reason or wanted.cause):
+        yield WAITING_NOTE
 
 
 def _other_namespaces(cluster: Cluster, wanted: RejectionFilter) -> list[str]:

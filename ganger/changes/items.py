@@ -47,6 +47,8 @@ class HurtJob(ChangesPart, frozen=True, kw_only=True):
     """The moment of the stop or the deletion, or the moment at which the job was tested."""
     cause: str
     """The stop or the main cause, in the words of `why`."""
+    detail: str = ""
+    """One further fact of that cause, such as `n3 is cordoned`. Empty if the cause is enough."""
     remedy: HelpfulChange | None = None
     """The first remedy of a job that cannot start. Only the answer about one operation has remedies."""
     tested: bool = True
@@ -82,6 +84,10 @@ class ListedOperation(ChangesPart, frozen=True, kw_only=True):
     """Its single changes, the oldest first. Only the answer about one operation has them."""
     tested: bool = True
     """False if ganger cannot judge its effect, or the deadline came first. It may then have hurt any job."""
+    is_new_job: bool = False
+    """Whether it is the creation of a bare Pod or a gang, which the text does not list as a change."""
+    labels: tuple[str, ...] = ()
+    """The keys of the labels that it has edited, if it has edited nothing else."""
 
 
 class SearchProgress(ChangesPart, frozen=True, kw_only=True):

@@ -265,7 +265,7 @@ def _one_operation(found: _Found, position: int, search: HarmSearch) -> Changes:
         if _has_change_at(each.operation, position) and _is_visible(each.operation, search)
     ]
     if not accounts and not search.is_late():
-        raise NotFound(f"no operation has a change at position {position}; `ganger changes --all` lists them")
+        raise NotFound(f"there is no change at position {position}; `ganger changes --all` lists the changes")
     suspecting = (each for each in victims if position in {one.position for one in each.suspects.changes})
     return replace(
         _build_answer(period, [_render_account(each, search, in_full=True) for each in accounts], search),
@@ -446,7 +446,21 @@ def _render_account(account: _Account, search: HarmSearch, *, in_full: bool = Fa
         hurt=tuple(hurt),
         changes=tuple(replace(each, tested=is_tested) for each in shown.changes) if in_full else (),
         tested=is_tested,
+        is_new_job=all(each.is_new_job for each in operation.changes),
+        labels=_edited_labels(each for each in operation.changes if search.sees(each.ref.subject)),
     )
+
+
+def _edited_labels(changes: Iterable[Change]) -> tuple[str, ...]:
+    """Return the keys of the labels that `changes` edit; none if one of them does something else."""
+    keys = set()
+    for change in changes:
+        match change.action, change.fields[0].path if change.fields else ():
+            case Action.UPDATED, ("metadata", "labels", str(key)):
+                keys.add(key)
+            case _:
+                return ()
+    return tuple(sorted(keys))
 
 
 def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = False) -> HurtJob:
@@ -461,7 +475,8 @@ def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = Fa
         job=victim.job.subject,
         harm=victim.harm,
         at=_render_moment(victim.at),
-        cause="; ".join(audience.render(each) for each in (victim.cause, victim.detail) if each),
+        cause=audience.render(victim.cause),
+        detail=audience.render(victim.detail),
         remedy=None if remedy is None else render_remedies([remedy], audience)[0],
         tested=victim.untested is None,
         suspects=render_changes(victim.suspects, audience),

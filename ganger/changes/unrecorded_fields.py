@@ -64,5 +64,7 @@ def doubt_of_new_level(namespace: str, before: str | None, after: str | None) ->
     """Return None unless the level has become stricter. An unknown level counts as `restricted`."""
     if _STRICTNESS.get(after, _OF_RESTRICTED) <= _STRICTNESS.get(before, _OF_RESTRICTED):
         return None
-    reason = f"the log lacks the securityContext of its Pods, which the Pod Security level {after} checks"
+    reason = (
+        f"the log does not have the securityContext of its Pods, which the Pod Security level {after} checks"
+    )
     return AdmissionDoubt(namespace, reason)

@@ -117,23 +117,23 @@ class HarmSearch:
 
     def unexamined(self) -> Iterator[str]:
         if self._late_parts:
-            yield f"The deadline has left out {', '.join(self._late_parts)}."
+            yield f"The deadline passed before ganger examined {', '.join(self._late_parts)}."
         for reason, jobs in self._jobs_by_reason.items():
-            yield f"A change that hurt {first_few(list(jobs))} may be missing: {reason}."
+            yield f"A change that affected {first_few(list(jobs))} may be missing: {reason}."
         yield from self.sentences
 
     def notes(self) -> Iterator[str]:
         yield from dict.fromkeys(self.admission_doubts.values())
         if self.unrepeated_preemptions:
             jobs = first_few(list(self.unrepeated_preemptions))
-            yield f"ganger could not repeat a preemption of {jobs}, so it has tested no change for that."
+            yield f"ganger could not reproduce a preemption of {jobs}, so it did not look for its cause."
         if self.ended_waits:
             jobs = first_few(list(self.ended_waits))
             yield f"The earlier waits of {jobs} were not tested. To test a wait, end the period within it."
         undecided = [each.job.key for each in self.undecided]
         if undecided:
             jobs = first_few(undecided)
-            yield f"ganger cannot tell whether {jobs} can start; ask `ganger why`."
+            yield f"ganger cannot tell whether {jobs} can start. For details, run `ganger why`."
         if earlier := [each.job.key for each in self.undecided_earlier if each.job.key not in undecided]:
             jobs = first_few(list(dict.fromkeys(earlier)))
             yield f"ganger cannot tell whether {jobs} could start earlier in the period."

@@ -4,6 +4,8 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.changes.items import (
     MINOR_HARMS,
     Changes,
@@ -16,18 +18,18 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
 from ganger.why.answer.shown_changes import NOT_TESTED_MARK, change_lines
 
-EARLIER_HEADING: Final = "Earlier changes that hurt a job in this period"
+EARLIER_HEADING: Final = "Earlier changes that affected a job in this period"
 
 _MOST_NAMES: Final = 6
 
 _HARM_SENTENCES: Final = {
     JobHarm.CANNOT_START: ("{} cannot start", "{} cannot start"),
     JobHarm.STOPPED: ("{} was stopped", "{} were stopped"),
-    JobHarm.DELETED: ("{} was deleted before it ended", "{} were deleted before they ended"),
+    JobHarm.DELETED: ("{} was deleted before it finished", "{} were deleted before they finished"),
     JobHarm.COULD_NOT_START: ("{} could not start for a time", "{} could not start for a time"),
     JobHarm.NEXT_RUN: ("the next run of {} cannot start", "the next runs of {} cannot start"),
     JobHarm.IF_SUBMITTED_AGAIN: ("{} cannot start if submitted again", "{} cannot start if submitted again"),
-    JobHarm.WAITS: ("{} waits because of this change", "{} wait because of this change"),
+    JobHarm.WAITS: ("{} has to wait", "{} have to wait"),
 }
 """The sentence for one job, and for several jobs."""
 
@@ -62,7 +64,7 @@ class SameHarm(NamedTuple):
             return harm
         positions = [str(each) for each in self.first.together_with]
         others = f"{by_count(len(positions), 'change', 'changes')} {first_few(positions)}"
-        return f"together with {others if positions else 'another change'}: {harm}"
+        return f"{harm} (together with {others if positions else 'another change'})"
 
 
 class Suspicion(NamedTuple):
@@ -99,40 +101,42 @@ def group_by_cause(operation: ListedOperation) -> list[SameHarm]:
     groups: dict[object, list[HurtJob]] = {}
     for number, same in enumerate(group_by_harm(operation)):
         for job in same.jobs:
-            groups.setdefault((number, job.cause, job.remedy), []).append(job)
+            groups.setdefault((number, job.cause, job.detail, job.remedy), []).append(job)
     return [SameHarm(jobs) for jobs in groups.values()]
 
 
 def in_listed_order(operations: Iterable[ListedOperation]) -> list[ListedOperation]:
-    """Move the operations to the end whose victims may never be submitted again, or only wait."""
-    return sorted(
-        operations, key=lambda each: (_has_only(each, MINOR_HARMS), _has_only(each, {JobHarm.WAITS}))
+    """Return the operations to list. Those are last whose victims may never be submitted again, or only wait.
+
+    The creation of a job is left out, except in the answer about its position, which has its `changes`.
+    """
+    listed = (each for each in operations if each.changes or not each.is_new_job)
+    return sorted(listed, key=lambda each: (_has_only(each, MINOR_HARMS), _has_only(each, {JobHarm.WAITS})))
+
+
+def fold_label_edits(operations: Sequence[ListedOperation]) -> list[ListedOperation]:
+    """Let the last of an author's edits of the same labels stand for all that have no victim."""
+    alike: dict[object, list[ListedOperation]] = {}
+    for number, each in enumerate(operations):
+        key = (each.writer, each.labels) if each.labels and not each.hurt else number
+        alike[key] = [*alike.pop(key, ()), each]
+    return list(map(_last_for_all, alike.values()))
+
+
+def _last_for_all(edits: Sequence[ListedOperation]) -> ListedOperation:
+    *earlier, last = edits
+    if not earlier:
+        return last
+    labels = f"{by_count(len(last.labels), 'label', 'labels')} {first_few(last.labels)}"
+    return replace(
+        last,
+        summary=f"{len(edits)} edits of the {labels}, most recently: {last.summary}",
+        tested=all(each.tested for each in edits),
     )
 
 
 def _has_only(operation: ListedOperation, harms: Container[JobHarm]) -> bool:
     return bool(operation.hurt) and all(each.harm in harms for each in operation.hurt)
-
-
-def _count_victims(operations: Sequence[ListedOperation]) -> Iterator[str]:
-    """Yield the clauses of a headline; none if no operation has a victim."""
-
-    def count(harms: Container[JobHarm]) -> tuple[int, int]:
-        hurt = [[job for job in each.hurt if job.harm in harms] for each in operations]
-        return sum(map(bool, hurt)), len({job.job for jobs in hurt for job in jobs})
-
-    harmful, hurt = count(set(JobHarm) - MINOR_HARMS)
-    _, ended = count({JobHarm.IF_SUBMITTED_AGAIN})
-    delaying, waiting = count({JobHarm.WAITS})
-    if hurt:
-        yield f"{count_noun(harmful, 'change')} hurt {count_noun(hurt, 'job')}"
-    elif ended:
-        yield f"{count_noun(ended, 'job')} cannot start if submitted again"
-    if waiting:
-        verb = by_count(waiting, "waits", "wait")
-        yield f"{count_noun(waiting, 'job')} {verb} because of {count_noun(delaying, 'change')}"
-    if contributing := sum(_has_only(each, {JobHarm.CONTRIBUTED}) for each in operations):
-        yield f"{count_noun(contributing, 'change')} contributed to harm"
 
 
 def describe_progress(progress: SearchProgress) -> str:
@@ -157,18 +161,22 @@ class ChangesWording:
 
     def headline(self) -> str:
         """Say how many operations of the period have hurt how many jobs."""
-        operations = self._answer.operations
-        if clauses := list(_count_victims(operations)):
-            result = self._qualified(", and ".join(clauses))
+        if harmful := self._harmful():
+            jobs = {job.job for each in harmful for job in each.hurt}
+            affected = f"{count_noun(len(harmful), 'change')} affected {count_noun(len(jobs), 'job')}"
+            result = self._qualified(affected)
         else:
             result = self._result_without_victims()
         return f"From {self.period()}: {result}."
+
+    def _harmful(self) -> list[ListedOperation]:
+        return [each for each in in_listed_order(self._answer.operations) if each.hurt]
 
     def _result_without_victims(self) -> str:
         untested = self._untested("change")
         if tested := self._tested_count():
             result = self._qualified(f"no harm found in {count_noun(tested, 'tested change')}")
-            return f"{result}; {self._untested('other change')}" if untested else result
+            return f"{result}. {self._untested('other change')}" if untested else result
         if untested:
             return untested
         if self._answer.is_cut_short:
@@ -189,8 +197,8 @@ class ChangesWording:
 
     def _why_untested(self, count: int) -> str:
         if self._answer.is_cut_short:
-            return f"not tested fully {self._until_when()}"
-        return f"not tested, since ganger cannot judge {by_count(count, 'it', 'them')}"
+            return f"not fully tested {self._until_when()}"
+        return f"not tested because ganger cannot simulate {by_count(count, 'its', 'their')} effect"
 
     def _until_when(self) -> str:
         return "before the deadline" if self._answer.progress is None else "so far"
@@ -213,7 +221,7 @@ class ChangesWording:
         mark = "" if operation.tested or operation.hurt else NOT_TESTED_MARK
         if operation.taken_back is None:
             return operation.summary + mark
-        return f"{operation.summary} (taken back at {self.time(operation.taken_back)}){mark}"
+        return f"{operation.summary} (reverted at {self.time(operation.taken_back)}){mark}"
 
     def no_harm(self, operation: ListedOperation) -> str:
         """Say what is known of an operation without victims."""
@@ -241,9 +249,23 @@ class ChangesWording:
             sentences.append(f"{lead} explains why {', or why '.join(each.describe() for each in others)}.")
         hurt = _by_harm([each for each in unexplained if each.job in victims])
         sentences += (
-            f"Now {each.describe()}, and no change was found whose undoing would help." for each in hurt
+            f"Now {each.describe()}, and ganger found no change that it would help to undo." for each in hurt
         )
-        return " ".join((*sentences, *self._unrecorded_kinds()))
+        return " ".join((*self._hurt_by_other_jobs(), *sentences, *self._unrecorded_kinds()))
+
+    def _hurt_by_other_jobs(self) -> Iterator[str]:
+        """Name the jobs for whose harm only the creation of other jobs is to blame."""
+        every = (*self._answer.operations, *self._answer.earlier_operations)
+        listed = {(job.job, job.harm) for each in in_listed_order(every) for job in each.hurt}
+        hurt = [
+            job
+            for each in every
+            for job in each.hurt
+            if job.joint_harm is None and (job.job, job.harm) not in listed
+        ]
+        if hurt:
+            harms = ", and ".join(each.describe_harm() for each in _by_harm(hurt))
+            yield f"{harms} because of other jobs, which `ganger why` names."
 
     def _no_change(self) -> str:
         answer = self._answer
@@ -259,11 +281,12 @@ class ChangesWording:
                 jobs_by_kinds.setdefault(each.unrecorded_kinds, []).append(Ref.parse(each.job).key)
         for kinds, jobs in jobs_by_kinds.items():
             names = " and ".join(map(plural, kinds))
-            yield f"The record lacks {names}, whose changes may explain {first_few(jobs, _MOST_NAMES)}."
+            explained = first_few(jobs, _MOST_NAMES)
+            yield f"{names} were not recorded, and a change to them may explain {explained}."
 
     def others(self) -> str:
         """Count the operations without victims; empty if there are none, or the headline counts them."""
-        if not any(each.hurt for each in self._answer.operations):
+        if not self._harmful():
             return ""
         sentences = []
         if count := self._tested_count():
@@ -279,7 +302,7 @@ class ChangesWording:
         yield from (f"Note: {each}" for each in self._answer.notes)
 
     def _qualified(self, result: str) -> str:
-        return f"{result}, but not all was examined" if self._answer.unexamined else result
+        return f"{result}, but the search was incomplete" if self._answer.unexamined else result
 
     def _parse(self, time: str) -> datetime:
         return datetime.fromisoformat(time).astimezone(self._zone)

@@ -125,7 +125,7 @@ class BatchWords:
             case ev.PodBound() | ev.PodPlaced():
                 return _words_of(payload, f"Pod/{payload.pod}", "bound", "to")
             case ev.PodAssumed():
-                return _words_of(payload, f"Pod/{payload.pod}", "not bound yet, with room", "on")
+                return _words_of(payload, f"Pod/{payload.pod}", "not bound yet, with a place", "on")
             case ev.PodNominated(node=str()):
                 return _words_of(payload, f"Pod/{payload.pod}", "nominated", "to")
             case ev.PodEvicted(released=False):

@@ -13,7 +13,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.state import State
 from ganger.history.logged_gaps import LoggedGap, read_gaps_split_by_kind
-from ganger.history.times.present import OVERDUE_US
+from ganger.history.times.present import OVERDUE_US, is_imported_record
 from ganger.interpreting.describing.event_summaries import describe_watch_gap
 from ganger.store.errors import DamagedEvent, describe_harmful_damage
 from ganger.store.log import EventLog
@@ -33,18 +33,32 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
     return sorted(_merge_overlapping_gaps(overlapping), key=lambda each: each.first.position)
 
 
+def gaps_to_report(cluster: Cluster, since: int, until: int | None) -> list[LoggedGap]:
+    """Like `gaps_between`, but without the recorder's stop at the end of an export, which hides nothing."""
+    gaps = gaps_between(cluster.log, since, until)
+    return [each for each in gaps if not _is_end_of_export(cluster, each.gap)]
+
+
+def _is_end_of_export(cluster: Cluster, gap: NotWatched) -> bool:
+    is_last_stop = gap.cause == "stopped" and gap.until is None
+    return is_last_stop and is_imported_record(cluster) and cluster.log.head().at - gap.since <= SECOND
+
+
 def has_lost_pods(gap: NotWatched) -> bool:
     """Whether Pods may have come and gone in a gap, and jobs may have had stops that the log lacks."""
     return gap.lost and POD.plural in gap.kinds
 
 
-def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
+def gap_notes(log: EventLog, since: int, until: int, *, with_first_list: bool = True) -> list[str]:
     """Return notes on the recording gaps in a period, and the `damage_notes`.
 
-    The last second is left out, since every recording ends in a gap.
+    The last second is left out, since every recording ends in a gap. Without `with_first_list`, so is a
+    recorder's completed first read of the cluster.
     """
     with skipping_damage():
         gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
+        if not with_first_list:
+            gaps = [gap for gap in gaps if gap.cause != "listing" or gap.until is None]
         return [*describe_gaps(gaps), *damage_notes()]
 
 
@@ -99,19 +113,22 @@ def _describe_skipped_events() -> str:
     spans = sorted({each.span for each in skipped.values() if each.span is not None})
     if spans:
         missing += f", and {first_few([span.describe() for span in spans])}"
-    return f"lacks {missing}; `ganger log verify` names the way out"
+    return f"leaves out {missing}; `ganger log verify` says how to repair the log"
 
 
 def _describe_recording_gaps(cluster: Cluster, at: int, *, expects_commits: bool) -> tuple[str, ...]:
     """Describe each recording gap that covers a time, including a recorder that has silently stopped."""
-    gaps = [each.gap for each in gaps_between(cluster.log, at, at)]
+    gaps = [each.gap for each in gaps_to_report(cluster, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
     last = cluster.log.last_recorder_commit_time() if expects_commits else None
     if last is None or at < last or any(gap.cause == "stopped" for gap in gaps):
         return sentences
     if max(at, cluster.clock.now()) < last + OVERDUE_US:
         return sentences
-    return (f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` runs", *sentences)
+    return (
+        f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` is running",
+        *sentences,
+    )
 
 
 @contextmanager

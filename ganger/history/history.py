@@ -35,7 +35,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
-from ganger.history.gaps import gaps_between
+from ganger.history.gaps import gaps_to_report
 from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
 from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.interpreting.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
@@ -107,7 +107,7 @@ def recording_gap_entries(
     if last.type in (f"{subject.partition('/')[0]}Deleted", ObjectGone.__name__):
         until = min(last.at, until or last.at)
     since = max(first.at - _CATCH_UP_US, since or 0)
-    for stored, gaps in groupby(gaps_between(cluster.log, since, until), key=lambda each: each.first):
+    for stored, gaps in groupby(gaps_to_report(cluster, since, until), key=lambda each: each.first):
         summary = ". ".join(summarize_event(each.gap, subject) for each in gaps)
         yield _build_entry(stored, summary)
 

@@ -177,7 +177,7 @@ def build_timeline(
         story = attempts_and_node_users_of(cluster, *about, begin, end, end=span.state, job=job)
     notes = gap_notes(cluster.log, begin.now, end.now)
     if notes:
-        notes.append("The counts of Pods and resources have the changes in a gap only from its end on.")
+        notes.append("What changed during a gap appears in the counts only when the gap ends.")
     notes += stopped_recorder_notes(cluster, end.now)
     answer = Timeline(step_seconds=step // SECOND, moments=tuple(moments), notes=tuple(notes))
     if about is None or story is None:

@@ -43,7 +43,7 @@ from ganger.worker.cluster import Cluster
 LATE_NOTE: Final = (
     "Some rejections were not examined before the deadline. Allow more time, or ask for a shorter period."
 )
-FORBIDDEN_NOTE: Final = "Some rejections were not examined, since you may not ask `why` about their gangs."
+FORBIDDEN_NOTE: Final = "Some rejections were not examined because you may not ask `why` about their gangs."
 
 
 _WAITS_AT_ONCE: Final = 26

@@ -266,9 +266,9 @@ class EventRun:
     def _describe_cancelled_eviction(self, by: str) -> str:
         count, what = len(self.spared), "release" if self._is_release else "preemption"
         if not self.is_cancelled_eviction:
-            return f"{self._describe_count()}{by}; the {what} of {count} of them was called off"
+            return f"{self._describe_count()}{by}; the {what} of {count} of them was cancelled"
         they = by_count(count, "it was", "they were")
-        return f"the {what} of {count_noun(count, 'Pod')}{by} was called off; {they} not stopped"
+        return f"the {what} of {count_noun(count, 'Pod')}{by} was cancelled; {they} not stopped"
 
     def _other_pods_clause(self) -> str:
         pods = sum(name.startswith("Pod/") for name, _ in set(self.objects))

@@ -1,7 +1,7 @@
 """Puts a step of a story into words: what happened, how long it took, and what ended it."""
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -32,7 +32,7 @@ from ganger.audit.story.wait_ends import (
 )
 from ganger.domain import events as ev
 from ganger.domain.kube.ages import format_two_units
-from ganger.domain.kube.phrase import Audience, Ref
+from ganger.domain.kube.phrase import Audience, Phrase, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun
 from ganger.history.lives import ObjectLife
@@ -110,11 +110,11 @@ class _ItemWriter:
         cause = obstacle if late is None else late.cause
         rivals = self._find_rivals(cause)
         on_rivals(rivals)
-        waited = self._opening_line(settled)
-        later = [] if late is None else [_describe_later_cause(late, settled, self._audience)]
+        told = settled.facts if settled else ()
+        later = [] if late is None else _later_cause_lines(late, told, self._audience)
         facts = [*later, *self._wait_facts(cause, rivals), *self._endless_job_lines(cause, settled)]
         named_jobs = [self._audience.render(each) for each in rivals.clauses_naming_jobs()]
-        lines = [waited, *self._stop_lines(), *self._blame_lines(), *facts]
+        lines = [*self._opening_lines(settled), *self._stop_lines(), *self._blame_lines(), *facts]
         return _ItemText(lines, findings, details=_join_clauses(self._words, named_jobs))
 
     def build_item(self, text: _ItemText) -> StoryItem:
@@ -154,27 +154,22 @@ class _ItemWriter:
             else Rivals(resource=rivals.resource, releases=rivals.releases, nodes=rivals.nodes)
         )
 
-    def _describe_cause(self, cause: Finding | None) -> str:
-        """Return another program's words if they are short, and else the summary of the cause."""
-        is_short_quote = not self._step.attempt_count and len(self._words) <= _LONGEST_QUOTE
-        if is_short_quote or cause is None or not cause.summary:
-            return self._words
-        return ": ".join(filter(None, (self._shown.refusal_reason, self._audience.render(cause.summary))))
-
     @property
     def _at_least(self) -> str:
         return "at least " if self._past.may_have_begun_earlier(self._step) else ""
 
-    def _opening_line(self, cause: Finding | None) -> str:
-        """Return `waited 6m49s: CAUSE`, for one wait or for several that are alike."""
+    def _opening_lines(self, cause: Finding | None) -> Iterator[str]:
+        """Yield `waited 6m49s: CAUSE`, and then another program's words if they are short."""
         waited = self._describe_length(self._at_least)
-        words = self._describe_cause(cause)
-        return f"{waited}: {words}" if waited else words
+        summary = self._audience.render(cause.summary) if cause else ""
+        yield ": ".join(filter(None, (waited, summary or self._words)))
+        if summary and not self._step.attempt_count and len(self._words) <= _LONGEST_QUOTE:
+            yield self._words
 
     def _wait_facts(self, cause: Finding | None, rivals: Rivals) -> Iterator[str]:
         attempts = sum(self._past.failed_attempts_in(wait, self._life) for wait in self._rounds)
         if attempts:
-            yield self._at_least + count_noun(attempts, "failed attempt")
+            yield self._at_least + count_noun(attempts, "rejection")
         yield from map(self._audience.render, rivals.summary_clauses())
         is_notable = attempts or self._describe_length("")
         if self._step.end is not None and not self._step.repeats and is_notable:
@@ -186,8 +181,8 @@ class _ItemWriter:
             return
         if (endless := self._past.endless_jobs_at_end()) is None:
             return
-        words = self._audience.render(endless.describe())
-        if words not in self._describe_cause(settled):
+        if settled is None or settled.endless != endless:
+            words = self._audience.render(endless.describe())
             yield _dated_line(self._past.time_at(self._past.excerpt.last_position), words)
         yield self._audience.render(RESTART_POLICY_ADVICE)
 
@@ -234,7 +229,7 @@ class _ItemWriter:
             return ""
         largest, *others = jobs
         more = f" and {len(others)} more" if others else ""
-        freed = "quota" if self._step.stage is Stage.QUEUE else "room"
+        freed = "quota" if self._step.stage is Stage.QUEUE else "capacity"
         return self._audience.render((Ref.parse(largest), f"{more} freed {freed}"))
 
     def _has_quota_at(self, end: StoredEvent) -> bool:
@@ -248,7 +243,7 @@ class _ItemWriter:
         ends = [self._past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
         length = sum(end - wait.first_event.at for end, wait in zip(ends, waits, strict=True))
         if self._step.repeats:
-            return f"waited {len(waits)} times until {rfc3339(ends[-1])}, {format_two_units(length)} in all"
+            return f"waited {len(waits)} times until {rfc3339(ends[-1])}, {format_two_units(length)} in total"
         return _waited_clause(length, has_ended=self._step.end is not None, at_least=at_least)
 
     def _stop_lines(self) -> Iterator[str]:
@@ -332,9 +327,10 @@ def _describe_waits_without_refusal(
         yield f"{waited}: {audience.render(settled.summary)}" if settled and settled.summary else waited
         if later is None:
             continue
-        told = [settled, first_blocking_finding(findings)] if wait is main else [settled]
+        first = first_blocking_finding(findings)
+        told = [settled, first] if wait is main else [settled]
         if any(_is_news(later.cause, each, audience, is_present=wait.end is None) for each in told):
-            yield _describe_later_cause(later, settled, audience)
+            yield from _later_cause_lines(later, _facts_shown_with(settled, first), audience)
         yield from _end_of_unrefused_wait(wait, later.cause, past, audience)
 
 
@@ -358,12 +354,17 @@ def _end_of_unrefused_wait(
             yield f"that wait ended after {reason}"
 
 
-def _describe_later_cause(later: LaterCause, settled: Finding | None, audience: Audience) -> str:
-    """Return a line with its time. It does not repeat the summary of the `settled` cause."""
-    cause = later.cause
-    if settled is not None and settled.summary == cause.summary and cause.facts:
-        return _dated_line(later.at, "; ".join(map(audience.render, cause.facts)))
-    return _dated_line(later.at, audience.render(cause.sentence))
+def _facts_shown_with(settled: Finding | None, of_item: Finding | None) -> tuple[Phrase, ...]:
+    """Return what a reader sees of a wait's cause. Only the item's own finding is shown with its details."""
+    if settled is None:
+        return ()
+    return of_item.facts if of_item and of_item.summary == settled.summary else (settled.summary,)
+
+
+def _later_cause_lines(later: LaterCause, told: Sequence[Phrase], audience: Audience) -> list[str]:
+    """Return a line for each fact that was not `told`. The first line has the time."""
+    lines = [audience.render(fact) for fact in later.cause.facts if fact not in told]
+    return [_dated_line(later.at, lines[0]), *lines[1:]] if lines else []
 
 
 def _dated_line(at: int, words: str) -> str:

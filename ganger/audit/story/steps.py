@@ -33,7 +33,7 @@ ADMITTED: Final = "it was admitted"
 GREW: Final = "more of its Pods got nodes"
 _CREATED: Final = "its Pods were created"
 _RESUMED: Final = "it was resumed"
-_RECOVERED: Final = "the trouble was over"
+_RECOVERED: Final = "the problem cleared"
 _DELETED: Final = "it was deleted"
 OTHER_CAUSE: Final = "the cause changed"
 """What can end a wait, among others."""
@@ -42,7 +42,7 @@ GOT_ROOM: Final = (STARTED, CHOSEN, GREW, ADMITTED)
 PASSED: Final = (*GOT_ROOM, _CREATED, _RESUMED, _RECOVERED)
 """The endings by which a job has passed its obstacle."""
 
-_ENDINGS: Final = {LifecycleChange.EVICTED: "it was evicted", LifecycleChange.ENDED: "it ended"}
+_ENDINGS: Final = {LifecycleChange.EVICTED: "it was evicted", LifecycleChange.ENDED: "it finished"}
 _RELEASES: Final = {LifecycleChange.ADMITTED: ADMITTED, LifecycleChange.RESUMED: _RESUMED}
 
 
@@ -367,7 +367,7 @@ def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> 
         case ev.PodUpdated() if not run.is_bookkeeping and stage is Stage.SCHEDULING and not has_pending:
             return "its Pods ended"
         case ev.PodGroupDeleted():
-            return _DELETED if run.is_of_subject else "a group of it was deleted"
+            return _DELETED if run.is_of_subject else "one of its groups was deleted"
         case ev.VerdictObserved(status="True", condition=condition):
             return ADMITTED if is_early and condition != "DisruptionTarget" else None
         case _ if run.reports_restarted_pod:

@@ -107,11 +107,11 @@ def _story_summary(past: PastJob, stops: JobStops) -> str:
     life = past.job_life(lives[-1])
     text = summarize_life(life, past.excerpt.end_time, known_since=followed.known_since)
     if counts := count_by_cause(stops):
-        text += f"; it was {describe_causes(counts, at_least=not stops.is_complete)}"
+        text += f". It was {describe_causes(counts, at_least=not stops.is_complete)}"
     if lives[-1].events[0].position <= past.first_state and (
         first := next(past.excerpt.cluster.log.search_positions([past.first_state + 1]), None)
     ):
-        text += f"; of the time before {rfc3339(first.at)}, the log has only some events"
+        text += f". The log has only some of the events before {rfc3339(first.at)}"
     return text if len(lives) == 1 else f"{text} (the last of {len(lives)} with this name)"
 
 

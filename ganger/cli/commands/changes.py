@@ -18,7 +18,7 @@ from ganger.questions.targets import PeriodQuery
 @click.argument("position", type=options.WholeNumber(1), required=False)
 @click.option("--since", type=MomentParam(), help="Start at this time (18:00) or age, or after a position.")
 @click.option("--until", type=MomentParam(), help="End at this time, age or position.")
-@click.option("--all", "with_harmless", is_flag=True, help="Also list the changes without a victim.")
+@click.option("--all", "with_harmless", is_flag=True, help="Also list the changes that affected no job.")
 @click.option("-A", "--all-namespaces", is_flag=True, expose_value=False, help="This is the default.")
 @click.option(
     "--deadline",
@@ -39,15 +39,15 @@ def command(
     output: str | None,
     server: str | None,
 ) -> int:
-    """List the changes of a period that hurt a job, and the next runs that cannot start.
+    """List the changes of a period that affected a job or its next run.
 
-    The default period is the last 24 hours, in all namespaces. Equal changes, such as the deletion of a
-    pool's nodes, are one operation. With the POSITION of an operation, print its objects, its victims and
-    their first remedies. It needs a log or a store, as from `ganger record`.
+    The default period is the last 24 hours, in all namespaces. Similar edits, such as the deletion of a
+    pool's nodes, count as one change. Give the POSITION of a change to see its objects, the jobs that it
+    affected, and a remedy for each. This command needs a log or a store, as from `ganger record`.
 
-    Exit code 1: a job was hurt; 2: no harm was found, but a part was not examined. A job that ran only once
-    is listed with "if submitted again", and does not change the exit code. Neither does a job that only
-    waits because of a change.
+    The exit code is 1 if a job was stopped or could not start, and 2 if ganger found no harm but the search
+    was incomplete. A job that only has to wait does not change the exit code. Neither does a job that ran
+    only once, which is listed with "if submitted again".
     """
     from ganger.cli.text.operations import render_one_operation, render_operations
 

@@ -67,8 +67,8 @@ def command(
 
     Deleted objects keep their history. The history of a job, such as job/llama, includes its Pods and groups.
     Every recorded kind has a history, such as resourcequota/gpus; changes of status counters are left out.
-    `-o wide` adds the actor and cause of each event, or the details of --story. `-o json` prints the stored
-    events.
+    `-o wide` adds the process that wrote each event and the event that caused it, or the details of --story.
+    `-o json` prints the stored events.
     """
     target = NameQuery(words, namespace, options.is_option_given("namespace"))
     question = HistoryQuestion(

@@ -70,8 +70,8 @@ def command(
 ) -> None:
     """List the rejections of gangs and Pods with their causes, or count them.
 
-    Whoever refuses a job rejects it: a queue of Kueue, Volcano or KAI, the API server when a controller
-    creates its Pods, or a scheduler. A name selects a job, a Pod, or a group with its tree.
+    A job can be rejected by a queue of Kueue, Volcano or KAI, by the API server when a controller creates
+    its Pods, or by a scheduler. A name selects a job, a Pod, or a group with its tree.
     """
     if explain is None and output is None and not (by or cause):
         explain = True
@@ -90,7 +90,7 @@ def command(
         if only_namespace and not answer.items:
             print_namespace_hints(questions.source, only_namespace, tuple)  # the notes name the others
         if only_namespace and not options.is_option_given("namespace"):
-            print_note(f"This is only the namespace {namespace}. For all namespaces, add -A.")
+            print_note(f"This covers only namespace {namespace}. For all namespaces, add -A.")
     if output == "json":
         return
     if isinstance(answer, RejectionPage) and answer.next is not None:

@@ -12,6 +12,7 @@ from ganger.cli.text.lines import FAINT, Cell, TextLines, wrap_lines
 from ganger.cli.text.tables import BELOW_INDENT, add_listing_table
 from ganger.domain.kube.times import truncate_to_seconds
 from ganger.history.history import HistoryEntry
+from ganger.interpreting.findings.shown import ShownFinding
 
 _STORY_COLUMNS, _MICROSECONDS, _NARROWEST_TEXT = 43, 7, 24
 """The columns before the text of a story, those that `wide` adds, and the fewest for the text.
@@ -47,7 +48,7 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
         # The causes follow the fact that they explain.
         summary = item.findings[0].summary if item.findings else ""
         explained = (n for n, fact in enumerate(later, 1) if fact.endswith(f": {summary}"))
-        place = 0 if _WAIT.match(first) else next(explained, len(later))
+        place = 0 if _WAIT.match(first) or first == summary else next(explained, len(later))
         facts = (*later[:place], *causes, *later[place:])
         head, *rest = wrap_lines(first, width, hang=4)
         rows.append([str(item.position), (time, FAINT), str(item.count), _coloured_summary_cell(head)])
@@ -63,16 +64,24 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
 def _cause_lines(item: StoryItem, printed: set[str], *, wide: bool) -> Iterator[str]:
     """Yield the facts of an item's findings and its message, unless they are in `printed`. Add them there."""
     for each in (item.findings or ())[: None if wide else 1]:
-        if wide or (each.clauses or (each.text,))[0] not in printed:
-            printed.update(each.clauses[:1] or (each.text,))
-            if wide or each.summary not in item.text:
-                yield f"{each.code} ({each.status}): " * wide + each.summary
+        if wide:
+            yield f"{each.code} ({each.status}): {each.summary}"
             yield from each.further_clauses
+        elif each.summary not in printed:
+            printed.add(each.summary)
+            yield from _facts_to_add(each, item)
     if not wide and item.message and item.message not in printed and item.message not in item.text:
         printed.add(item.message)
         yield f"first attempt: {item.message}"
     if wide and item.details and item.details not in item.text:
         yield item.details
+
+
+def _facts_to_add(finding: ShownFinding, item: StoryItem) -> list[str]:
+    """Return the facts of a finding that the item lacks. If its wait names a later cause, one is enough."""
+    if finding.summary not in item.text and any(map(_WAIT.match, item.facts[1:])):
+        return [f"at first, {finding.summary}"]
+    return [fact for fact in (finding.summary, *finding.further_clauses) if fact not in item.text]
 
 
 def _entry_row(entry: HistoryEntry, *, wide: bool) -> list[Cell]:

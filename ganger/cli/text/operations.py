@@ -12,6 +12,7 @@ from ganger.changes.wording import (
     EARLIER_HEADING,
     ChangesWording,
     SameHarm,
+    fold_label_edits,
     group_by_cause,
     group_by_harm,
     in_listed_order,
@@ -34,22 +35,22 @@ def render_operations(answer: Changes, screen: Screen, hint: str) -> Text:
     page = TextLines(screen)
     words = ChangesWording(answer, zone=None)
     page.add_line((words.headline(), LABEL), hang=2)
-    if answer.operations:
+    if operations := in_listed_order(answer.operations):
         page.add_blank_line()
-        _add_operations(page, words, answer.operations)
-    if any(each.hurt and each.position for each in answer.operations):
+        _add_operations(page, words, fold_label_edits(operations))
+    if any(each.hurt and each.position for each in operations):
         page.add_line((f"For causes and remedies: `{hint}`", FAINT), hang=2)
     _add_suspicions(page, words)
     if unexplained := words.unexplained():
         page.add_line(unexplained, hang=2)
-    if answer.earlier_operations:
+    if earlier := in_listed_order(answer.earlier_operations):
         page.add_blank_line()
         page.add_line((f"{EARLIER_HEADING}:", LABEL))
-        _add_operations(page, words, answer.earlier_operations)
+        _add_operations(page, words, earlier)
     if others := words.others():
         page.add_line(others, hang=2)
     if answer.untested_operations and answer.other_operations:
-        page.add_line(("--all lists the changes that were not tested, too.", FAINT), hang=2)
+        page.add_line(("To list the other changes too, add --all.", FAINT), hang=2)
     return _end_with_limits(page, words)
 
 
@@ -61,7 +62,6 @@ def _add_suspicions(page: TextLines, words: ChangesWording) -> None:
 
 
 def _add_operations(page: TextLines, words: ChangesWording, operations: Sequence[ListedOperation]) -> None:
-    operations = in_listed_order(operations)
     rows = [
         (str(each.position or "-").rjust(len(_HEADERS[0])), words.when(each), each.writer or "-")
         for each in operations
@@ -145,7 +145,8 @@ def _add_single_changes(page: TextLines, words: ChangesWording, operation: Liste
 
 def _add_victims(page: TextLines, same: SameHarm) -> None:
     page.add_line((same.describe(names_all=True), _style_of(same)), hang=4)
-    page.add_labelled("Because", same.first.cause)
+    facts = filter(None, (same.first.cause, same.first.detail))
+    page.add_labelled_lines("Because", [line for fact in facts for line in wrap_lines(fact, page.fact_width)])
     if same.first.remedy is not None:
         page.add_labelled_lines("Would help", remedy_lines(same.first.remedy, page.fact_width))
         page.add_field_if_set("Note", same.first.remedy.caveat)

@@ -1,5 +1,6 @@
 """Rejections and their counts, as a table and as CSV."""
 
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec import UNSET, to_builtins
@@ -50,7 +51,10 @@ def render_rejections(answer: RejectionPage | RejectionCounts, screen: Screen = 
 def _add_counts(page: TextLines, counts: RejectionCounts) -> None:
     if counts.by == "cause":
         headers = ("REJECTIONS", "JOBS", "STUCK", "CAUSE", "EXAMPLE")
-        add_listing_table(page, headers, list(map(_cause_row, counts.items)), align=">>><~")
+        rows = [_cause_row(count, is_pipe=page.screen.is_pipe) for count in counts.items]
+        add_listing_table(
+            page, headers, rows, align=">>><~", captions=list(map(_example_lines, counts.items))
+        )
     elif counts.by == "job":
         rows = [[str(count.rejections), count.name] for count in counts.items]
         add_listing_table(page, ("REJECTIONS", "JOB"), rows, align=">~")
@@ -59,12 +63,17 @@ def _add_counts(page: TextLines, counts: RejectionCounts) -> None:
         add_listing_table(page, ("REJECTIONS", "GANGS", counts.by.upper()), rows, align=">>~")
 
 
-def _cause_row(count: RejectionCount) -> list[str]:
+def _cause_row(count: RejectionCount, *, is_pipe: bool) -> list[str]:
     if not (count.example and count.example.cause):
         return [str(count.rejections), "-", "-", count.name, "-"]
     cause = count.example.cause
-    example = f"{cause.object} at {cause.position}: {cause.text}"
+    example = f"{cause.object} at {cause.position}" + (f": {cause.summary}" if is_pipe else "")
     return [str(count.rejections), str(count.jobs), str(count.stuck), count.name, example]
+
+
+def _example_lines(count: RejectionCount) -> list[str]:
+    cause = count.example.cause if count.example else None
+    return [line for line in (cause.summary, cause.further_fact) if line] if cause else []
 
 
 def _describe_total(counts: RejectionCounts) -> str:
@@ -75,23 +84,12 @@ def _describe_total(counts: RejectionCounts) -> str:
 
 
 def _add_rejections(page: TextLines, rejections: tuple[Rejection, ...]) -> None:
-    """Only a table with refusals by a queue or the API server needs their stage and their duration."""
+    """A terminal shows each cause below its row. In a pipe, each line is complete, for grep."""
     is_explained = any(each.cause is not UNSET for each in rejections)
-    stages = {each.stage for each in rejections}
-    headers = ["POSITION", "TIME", "GANG"]
-    headers += ["SCHEDULER"] if stages <= {Stage.SCHEDULING} else ["STAGE", "BY", "STOOD"]
-    if is_explained:
-        headers += ["FIT", "OUTLOOK", "CAUSE"] if Stage.SCHEDULING in stages else ["OUTLOOK", "CAUSE"]
-    headers.append("REASONS")
-    rows = []
-    told: set[RejectionCause] = set()
-    for each in rejections:
-        cells = _cells_by_header(each, told)
-        rows.append([cells[header] for header in headers])
-        if each.cause and not page.screen.is_pipe:  # for grep, each line is complete
-            told.add(each.cause)
-    alignments = {"POSITION": ">", "CAUSE" if is_explained else "REASONS": "~"}
-    spare = ["SCHEDULER", "REASONS", "FIT", "BY", "STOOD", "TIME", "STAGE", "OUTLOOK"]
+    headers = _headers_for(rejections, is_explained=is_explained, is_pipe=page.screen.is_pipe)
+    rows = [[cells[header] for header in headers] for cells in map(_cells_by_header, rejections)]
+    alignments = {"POSITION": ">", "REASONS": "<" if is_explained else "~"}
+    spare = ["SCHEDULER", "REASONS", "FIT", "BY", "LASTED", "STAGE", "OUTLOOK"]
     if not is_explained:
         spare.remove("REASONS")
     add_listing_table(
@@ -100,12 +98,24 @@ def _add_rejections(page: TextLines, rejections: tuple[Rejection, ...]) -> None:
         rows,
         align="".join(alignments.get(header, "<") for header in headers),
         spare=spare,
+        captions=list(_cause_captions(rejections)) if is_explained else (),
     )
 
 
-def _cells_by_header(rejection: Rejection, told: set[RejectionCause]) -> dict[str, Cell]:
+def _headers_for(rejections: Sequence[Rejection], *, is_explained: bool, is_pipe: bool) -> list[str]:
+    """Only a table with rejections by a queue or the API server needs their stage and their duration."""
+    stages = {each.stage for each in rejections}
+    headers = ["POSITION", "TIME", "GANG"]
+    headers += ["SCHEDULER"] if stages <= {Stage.SCHEDULING} else ["STAGE", "BY", "LASTED"]
+    if is_explained:
+        headers += ["FIT", "OUTLOOK"] if Stage.SCHEDULING in stages else ["OUTLOOK"]
+    if is_explained and is_pipe:
+        headers += ["CAUSE", "DETAIL"] if any(map(_further_fact, rejections)) else ["CAUSE"]
+    return [*headers, "REASONS"]
+
+
+def _cells_by_header(rejection: Rejection) -> dict[str, Cell]:
     name_without_version = rejection.scheduler.partition(" ")[0]
-    outlook, cause = _cause_cells(rejection, told)
     return {
         "POSITION": str(rejection.position),
         "TIME": (truncate_to_seconds(rejection.time), FAINT),
@@ -113,10 +123,11 @@ def _cells_by_header(rejection: Rejection, told: set[RejectionCause]) -> dict[st
         "SCHEDULER": name_without_version,
         "STAGE": rejection.stage,
         "BY": name_without_version,
-        "STOOD": _describe_duration(rejection),
+        "LASTED": _describe_duration(rejection),
         "FIT": rejection.fit or "-",
-        "OUTLOOK": outlook,
-        "CAUSE": cause,
+        "OUTLOOK": str(rejection.cause.outlook or "-") if rejection.cause else "-",
+        "CAUSE": _describe_cause(rejection),
+        "DETAIL": _further_fact(rejection) or "-",
         "REASONS": _describe_reasons(rejection),
     }
 
@@ -131,19 +142,30 @@ def _describe_duration(rejection: Rejection) -> str:
 
 def _describe_reasons(rejection: Rejection) -> str:
     reasons = "; ".join(rejection.reasons)
-    return f"{reasons} (waits for preemption)" if rejection.outcome == "waitingOnPreemption" else reasons
+    return f"{reasons} (waiting for preemption)" if rejection.outcome == "waitingOnPreemption" else reasons
 
 
-def _cause_cells(rejection: Rejection, told: set[RejectionCause]) -> list[Cell]:
+def _cause_captions(rejections: Iterable[Rejection]) -> Iterator[list[Cell]]:
+    """Yield the lines below each row. The later rejections of a wait refer to its first row."""
+    first_rows: dict[RejectionCause, int] = {}
+    for each in rejections:
+        if each.cause and each.cause in first_rows:
+            yield [(f"same cause as at position {first_rows[each.cause]}", FAINT)]
+            continue
+        if each.cause:
+            first_rows[each.cause] = each.position
+        yield [line for line in (_describe_cause(each), _further_fact(each)) if line]
+
+
+def _describe_cause(rejection: Rejection) -> str:
     cause = rejection.cause
-    if not cause:
-        return ["-", NOT_EXAMINED]
-    outlook = str(cause.outlook or "-")
-    if cause in told:
-        return [outlook, (f"as at {cause.position}", FAINT)]
-    if cause.position == rejection.position or rejection.stage != Stage.SCHEDULING:
-        return [outlook, rejection.cause_text]
-    return [outlook, f"at {cause.position}: {rejection.cause_text}"]
+    if not cause or cause.position == rejection.position or rejection.stage != Stage.SCHEDULING:
+        return rejection.cause_text
+    return f"{rejection.cause_text} (as of position {cause.position})"
+
+
+def _further_fact(rejection: Rejection) -> str:
+    return rejection.cause.further_fact if rejection.cause else ""
 
 
 def rejections_csv(

@@ -50,11 +50,18 @@ def add_table(page: TextLines, headers: Sequence[str], rows: Rows, *, align: str
 
 
 def add_listing_table(
-    page: TextLines, headers: Sequence[str], rows: Rows, *, align: str = "", spare: Sequence[str] = ()
+    page: TextLines,
+    headers: Sequence[str],
+    rows: Rows,
+    *,
+    align: str = "",
+    spare: Sequence[str] = (),
+    captions: Rows = (),
 ) -> None:
     """Add a table that scripts can parse: piped output has all columns and one line per row.
 
     On a narrow terminal, the columns named in `spare` are dropped in that order, and a note lists them.
+    `captions` has, for each row, the lines that a terminal shows below it at full width.
     """
     heads: list[Cell] = [(each, LABEL) for each in headers]
     align = align.ljust(len(headers), "<")
@@ -68,7 +75,7 @@ def add_listing_table(
         )
         return
     columns = [headers.index(each) for each in spare if each in headers]
-    if hidden := _add_fitted_table(page, heads, rows, align, 0, columns):
+    if hidden := _add_fitted_table(page, heads, rows, align, 0, columns, captions):
         names = ", ".join(headers[column] for column in sorted(hidden))
         needed = sum(_min_column_widths([heads, *rows], align)) + _NARROW_GAP * (len(headers) - 1)
         page.add_line((f"Not shown: {names} (needs COLUMNS={needed})", FAINT))
@@ -94,20 +101,35 @@ def print_table(
 
 
 def _add_fitted_table(
-    page: TextLines, heads: Sequence[Cell], rows: Rows, align: str, indent: int, spare: Sequence[int] = ()
+    page: TextLines,
+    heads: Sequence[Cell],
+    rows: Rows,
+    align: str,
+    indent: int,
+    spare: Sequence[int] = (),
+    captions: Rows = (),
 ) -> Sequence[int]:
     """Add a table in the best layout that fits the screen; return the indexes of the dropped columns."""
     table = [heads, *rows] if heads else rows
     for layout, hidden in _fitting_layouts(table, align, page.width - indent, spare):
-        _add_rows(page, table, align, indent, layout)
+        _add_rows(page, [heads] if heads else [], align, indent, layout)
+        for row, caption in zip_longest(rows, captions, fillvalue=()):
+            _add_rows(page, [row], align, indent, layout)
+            _add_caption(page, caption)
         return hidden
-    for row in rows:
+    for row, caption in zip_longest(rows, captions, fillvalue=()):
         cells = [
             (head, cell) for head, cell in zip_longest(heads, row, fillvalue="") if cell_text(cell).strip()
         ]
         parts = (part for head, cell in cells for part in ("; ", head, ": " if cell_text(head) else "", cell))
         page.add_with_prefix(Text(" " * indent), Text.assemble(*parts)[2:], hang=len(BELOW_INDENT))
+        _add_caption(page, caption)
     return ()
+
+
+def _add_caption(page: TextLines, lines: Sequence[Cell]) -> None:
+    for line in lines:
+        page.add_with_prefix(Text(BELOW_INDENT), Text.assemble(line), hang=2)
 
 
 def _fitting_layouts(

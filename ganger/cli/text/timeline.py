@@ -57,8 +57,9 @@ def render_timeline(found: Timeline, signs: ChartCharacters = BLOCKS, screen: Sc
         _add_chart_lines(page, "", [_time_axis_line(found, page.width - _LABEL_WIDTH)], FAINT)
     end = found.moments[-1]
     page.add_line(
-        f"At the end, {count_noun(end.gangs.running, 'gang')} and {count_noun(end.pods.running, 'Pod')} run, "
-        f"{count_noun(end.gangs.waiting, 'gang')} and {count_noun(end.pods.waiting, 'Pod')} wait."
+        f"At the end, {count_noun(end.gangs.running, 'gang')} and {count_noun(end.pods.running, 'Pod')} "
+        f"were running, and {count_noun(end.gangs.waiting, 'gang')} and "
+        f"{count_noun(end.pods.waiting, 'Pod')} were waiting."
     )
     if found.held:
         page.add_blank_line()
@@ -212,7 +213,7 @@ def _add_occupying_job_bars(page: TextLines, timeline: Timeline, signs: ChartCha
         range(len(bars)), key=lambda each: -timeline.held[each].nodes * bars[each].count(signs.bar)
     )
     shown = sorted(by_size[:_MAX_JOB_BARS])
-    page.add_line((f"Jobs which had {timeline.held[0].resource} on the nodes that it could use", LABEL))
+    page.add_line((f"Jobs that used {timeline.held[0].resource} on its eligible nodes", LABEL))
     for each in shown:
         page.add_with_prefix(
             Text.assemble("  ", (bars[each], _IN_USE), "  "),

@@ -96,7 +96,7 @@ def with_date_of_cut(log: EventLog, error: NotFound) -> NotFound:
     cut = log.head_before_start()
     if cut.position == 0:
         return error
-    text = f"{error}; the log was cut at {rfc3339(cut.at)}, and lacks the objects that were deleted before"
+    text = f"{error}; the log was cut at {rfc3339(cut.at)}, and omits the objects that were deleted earlier"
     return NotFound(text, name=error.name, group=error.group, kind=error.kind)
 
 

@@ -60,7 +60,7 @@ def summarize_event(
             return _prefix_object_name("Pod", payload.pod, subject, _describe_pod_decision(payload))
         case ev.PodAssumed(node=node):
             return _prefix_object_name(
-                "Pod", payload.pod, subject, f"has room on {node}, and is not bound yet"
+                "Pod", payload.pod, subject, f"has a place on {node}, but is not bound yet"
             )
         case ev.NodesHeld():
             kind, _, key = payload.entity.partition("/")
@@ -120,7 +120,7 @@ def _author_of(verdict: ev.VerdictObserved) -> str:
 def _describe_observed_event_or_object(payload: ev.ObjectObserved | ev.ObjectGone, subject: str) -> str:
     kind = payload.kind.partition(".")[0]
     if isinstance(payload, ev.ObjectGone):
-        gone = {"Event": "is no longer kept", "PodStatus": "shows no trouble any more"}.get(kind, "deleted")
+        gone = {"Event": "is no longer kept", "PodStatus": "no longer shows a problem"}.get(kind, "deleted")
         return _prefix_object_name(kind, payload.key, subject, gone)
     body = msgspec.json.decode(payload.object)
     if kind == "Event":
@@ -324,7 +324,7 @@ def _advice_caveat_suffix(advice: ev.Advised) -> str:
 
 GAP_CAUSE_TEXTS: Final[Mapping[GapCause, str]] = {
     "expired": "the API server no longer had the changes",
-    "forbidden": "the recorder was not allowed to",
+    "forbidden": "the recorder was not allowed to watch them",
     "listing": "the first list was not complete",
     "notServed": "the cluster no longer had this kind",
     "paused": "the recorder was suspended or overloaded",
@@ -350,9 +350,9 @@ def describe_watch_gap(gap: NotWatched) -> str:
     if gap.cause == "store" and gap.lost:  # an outage only delays changes
         cause = "the store went back, as after a failover or a restore"
     if gap.until is None:
-        return f"{named} have not been watched since {since}: {cause}"
+        return f"{named} have not been watched since {since} because {cause}"
     changes = "only the result of their changes is known" if gap.lost else "their changes were recorded late"
-    return f"{named} were not watched from {since} to {rfc3339(gap.until)}: {cause}; {changes}"
+    return f"{named} were not watched from {since} to {rfc3339(gap.until)} because {cause}, so {changes}"
 
 
 # What happened to the members of a group in a refused attempt.

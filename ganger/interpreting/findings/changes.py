@@ -6,6 +6,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.findings.edits import Manifest
 
@@ -94,6 +95,12 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def adds_pods(self) -> bool:
         return self.action is Action.GREW and not self.fields
+
+    @property
+    def is_new_job(self) -> bool:
+        """Whether a bare Pod or a gang was created. It may be in a job's way, but it is no change."""
+        kinds = (POD.name, POD_GROUP.name, COMPOSITE_POD_GROUP.name)
+        return self.adds_pods and not self.pods_before and self.ref.kind in kinds
 
     @property
     def enlarges_pods(self) -> bool:

@@ -144,6 +144,8 @@ class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     """The value of the field before the change. None if the field was absent."""
     after: Any = None
     """The value of the field after the change. None if the field is absent."""
+    is_new_job: bool | UnsetType = UNSET
+    """True for the creation of a bare Pod or a gang, which texts do not list. Left out otherwise."""
     text: str
     """The change in words."""
     summary: str

@@ -3,9 +3,10 @@
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import Audience
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.interpreting.findings.changes import Action, Blame, BlamedHarm, Change, Operation
@@ -14,6 +15,7 @@ from ganger.why.answer.explanation import BlamedChange, WholeOperation
 NOT_TESTED_MARK: Final = " (not tested)"
 
 _SERVICE_ACCOUNT: Final = "system:serviceaccount:"
+_CORDON: Final = "spec.unschedulable"
 
 
 class ShownOperation(NamedTuple):
@@ -47,7 +49,7 @@ def render_changes(blame: Blame, audience: Audience) -> tuple[BlamedChange, ...]
         if blamed := _among(blame.changes, operation.changes):
             summary = _summary_for_job(operation, blamed, audience)
             if blame.harm is BlamedHarm.PREEMPTED:
-                summary += "; that led to the preemption"
+                summary += ", which led to the preemption"
             entries += _render_visible_changes(blamed, operation, summary, audience)
     entries = [replace(each, tested=blame.is_tested) for each in entries]
     return tuple(sorted(entries, key=lambda each: (each.time, each.position or 0)))
@@ -76,7 +78,7 @@ def _summary_for_job(operation: Operation, blamed: Sequence[Change], audience: A
 
     words = describe_operation(operation, names_job=False)
     if unnamed := _among(blamed, unnamed_changes(operation)):
-        words = (*words, "; in particular, ", *describe_change(unnamed[0]))
+        words = (*words, ", and in particular ", *describe_change(unnamed[0]))
     return audience.render(words) + _replacements_clause(operation, blamed)
 
 
@@ -87,7 +89,7 @@ def _replacements_clause(operation: Operation, blamed: Sequence[Change]) -> str:
         return ""
     nodes = len({change.ref for change in operation.changes})
     subject = by_count(nodes, "its replacement has", "their replacements have")
-    return f"; {subject} the {by_count(len(taints), 'taint', 'taints')} {first_few(taints)}"
+    return f", and {subject} the {by_count(len(taints), 'taint', 'taints')} {first_few(taints)}"
 
 
 def _render_visible_changes(
@@ -115,6 +117,7 @@ def _render_visible_changes(
             field=None if field is None else field_name(field.path),
             before=None if field is None else field.before,
             after=None if field is None else field.after,
+            is_new_job=change.is_new_job or UNSET,
             text=audience.render(describe_change(change)),
             summary=summary,
             operation=whole,
@@ -154,7 +157,13 @@ def _render_hidden_change(change: Change, audience: Audience) -> BlamedChange:
     elif change.action is Action.GREW:
         verb = "was created" if change.ref.kind == "Pod" else "got more Pods"
     text = audience.render((change.ref, f" {verb}"))
-    return BlamedChange(time=rfc3339_micro(change.at), action=change.action.value, text=text, summary=text)
+    return BlamedChange(
+        time=rfc3339_micro(change.at),
+        action=change.action.value,
+        is_new_job=change.is_new_job or UNSET,
+        text=text,
+        summary=text,
+    )
 
 
 class ChangeLine(NamedTuple):
@@ -169,6 +178,10 @@ class ChangeLine(NamedTuple):
     """Where the operation begins; None if `positions` are all that it has."""
     circumstances: Sequence[str] = ()
     is_tested: bool = True
+    cordoned_nodes: Sequence[str] = ()
+    """The nodes of the blamed changes, if all of these are cordons."""
+    is_only_cause: bool = True
+    """Whether no other operation is blamed."""
 
     def describe(self, format_time: Callable[[str], str], *, all_positions: bool = False) -> str:
         """Return `9h ago, by kubectl-label: node n2 … (position 345)`."""
@@ -176,27 +189,47 @@ class ChangeLine(NamedTuple):
         last = format_time(self.until)
         when = first if first == last else f"first {first}, last {last}"
         lead = f"{when}, by {self.writer}" if self.writer else when
-        positions = [str(each) for each in self.positions]
         mark = "" if self.is_tested else NOT_TESTED_MARK
-        if not positions:
+        if not self.positions:
             return f"{lead}: {self.summary}{mark}"
-        listed = ", ".join(positions) if all_positions else first_few(positions)
         if self.first_position is None:
-            where = f"{by_count(len(positions), 'position', 'positions')} {listed}"
+            where = self._list_positions(all_positions=all_positions)
         else:
-            where = f"from position {self.first_position}; this job needs {listed} undone"
+            part = self.describe_part_to_undo(all_positions=all_positions)
+            where = f"from position {self.first_position}; {part}"
         return f"{lead}: {self.summary} ({where}){mark}"
+
+    def describe_part_to_undo(self, *, all_positions: bool = False) -> str:
+        """Say which part of a larger operation matters to the job: `uncordoning n2 is enough`."""
+        positions = self._list_positions(all_positions=all_positions)
+        if not self.cordoned_nodes:
+            undoing = f"undoing the part at {positions}"
+        elif all_positions:
+            undoing = f"uncordoning {', '.join(self.cordoned_nodes)} ({positions})"
+        else:
+            undoing = f"uncordoning {first_few(self.cordoned_nodes)}"
+        return f"{undoing} is enough" if self.is_only_cause else f"{undoing} is part of the remedy"
+
+    def _list_positions(self, *, all_positions: bool) -> str:
+        positions = [str(each) for each in self.positions]
+        listed = ", ".join(positions) if all_positions else first_few(positions)
+        return f"{by_count(len(positions), 'position', 'positions')} {listed}"
 
 
 def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:
-    """Return a line for each operation, the oldest first. Hidden changes and older servers name none."""
+    """Return a line for each operation, the oldest first. Hidden changes and older servers name none.
+
+    The creation of a job gets no line, since the cause already names the jobs that are in the way.
+    """
     groups: dict[Hashable, list[BlamedChange]] = {}
     for change in changes:
         groups.setdefault((change.summary, change.operation or change.writer), []).append(change)
-    return sorted(map(_line_of, groups.values()), key=lambda line: line.since)
+    listed = (each for each in groups.values() if not all(change.is_new_job for change in each))
+    lines = (_line_of(each, is_only_cause=len(groups) == 1) for each in listed)
+    return sorted(lines, key=lambda line: line.since)
 
 
-def _line_of(changes: Sequence[BlamedChange]) -> ChangeLine:
+def _line_of(changes: Sequence[BlamedChange], *, is_only_cause: bool) -> ChangeLine:
     first = changes[0]
     positions = sorted({each.position for each in changes if each.position is not None})
     whole = first.operation
@@ -214,11 +247,18 @@ def _line_of(changes: Sequence[BlamedChange]) -> ChangeLine:
         first_position,
         first.circumstances,
         first.tested,
+        _cordoned_nodes(changes),
+        is_only_cause,
     )
+
+
+def _cordoned_nodes(changes: Sequence[BlamedChange]) -> list[str]:
+    nodes = [each.object for each in changes if each.object and each.field == _CORDON and each.after]
+    return sorted({Ref.parse(each).name for each in nodes}) if len(nodes) == len(changes) else []
 
 
 def describe_search_limits(limits: Sequence[str]) -> str:
     """Say why the search for changes may have missed some; empty if it was complete."""
     if not limits:
         return ""
-    return f"ganger may have missed a change: {'; '.join(limits)}"
+    return f"ganger may have missed a change because {', and '.join(limits)}"

@@ -23,7 +23,7 @@ from ganger.why.case.kueue.queued_workload import build_queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.worker.object_views import record_of
 
-NOT_REPEATED: Final = "its preemption could not be repeated on a copy of the cluster"
+NOT_REPEATED: Final = "its preemption could not be reproduced in a simulation"
 
 _SPARED: Final = Outcome(can_start=True, obstacles=Counter())
 _VICTIM: Final = Outcome(can_start=False, obstacles=Counter(["preempted"]))

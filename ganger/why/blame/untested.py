@@ -67,7 +67,7 @@ def _blame_for_refusal(
         budget.raise_if_stopped()
         run = last_good_run_of_equal_job(case) or run
     kinds = ", ".join(map(plural, _unrecorded_kinds_of(case, refusers)))
-    limits = (f"the record lacks {kinds}",) if kinds else ()
+    limits = (f"the record does not include {kinds}",) if kinds else ()
     after = 0 if run is None else run.position
     refused_at = first_refusal_time(case, refusers, after) + WATCH_SKEW_US
     named = [change for change in suspects.values() if change.position > after and change.at <= refused_at]
