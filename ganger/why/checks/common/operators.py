@@ -212,10 +212,8 @@ def _unexplained_outage(ref: Ref, state: str) -> Outage:
 
 
 def _diagnosis_from(outage: Outage) -> _Diagnosis:
-    state = (outage.ref, _BY_NAME, *outage.state)
-    if not outage.because:
-        return _Diagnosis(remedies=[outage.remedy], cause=state)
-    return _Diagnosis([state], [outage.remedy], ("its operator seems to be down", *outage.because))
+    clauses = [("the operator seems to be down", *outage.because)] if outage.because else []
+    return _Diagnosis(clauses, [outage.remedy], (outage.ref, _BY_NAME, *outage.state))
 
 
 def _refer_to_log(ref: Ref, state: str, command: str) -> _Diagnosis:

@@ -101,7 +101,7 @@ def _circular_wait_finding(
     return Finding(
         code=Code.CONTROLLER_CIRCLE,
         status=Effect.BLOCKS,
-        summary=(f"its gang needs {gang.min_count} Pods to be scheduled, but {order.rule}",),
+        summary=(f"its gang needs {gang.min_count} Pods at once, but {order.rule}",),
         clauses=(
             (f"the scheduler binds no Pod until {gang.min_count} exist, so its Pods wait for each other",),
         ),

@@ -57,7 +57,7 @@ class UnreadOrUnparsedJobCheck(Check):
             and case.cached(job_deletion_time) is None
             and not is_finished_or_remote(case)
         ):
-            clauses: list[Phrase] = [(top.ref, f": {top.problem}")]
+            clauses: list[Phrase] = []
             if top.declared is not None and not case.has_read_kind(top.declared):
                 clauses.append((unread_kinds_hint(case.state, [top.declared.kind]),))
             elif (refused := find_forbidden_kind(case.state, normalize_kind(top.ref.kind))) is not None:
@@ -66,7 +66,8 @@ class UnreadOrUnparsedJobCheck(Check):
                 code=Code.CONTROLLER_OWNER_UNKNOWN,
                 status=Effect.UNKNOWN,
                 topic=Topic.NOTE,
-                summary=("ganger does not know how many Pods it needs",),
+                summary=(f"{top.problem}, so ganger does not know how many Pods it needs",),
+                objects=(top.ref,),
                 clauses=tuple(clauses),
                 said=None if case.job.pods else next(iter(case.kube_events_about(top.uid)), None),
                 not_judged=() if case.job.pods else (top.ref.kind,),

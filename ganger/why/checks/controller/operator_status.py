@@ -127,7 +127,6 @@ def _refusal_instead_of_unreadiness(case: Case) -> Finding | None:
         code=Code.CONTROLLER_WARNS,
         status=Effect.BLOCKS,
         summary=cause,
-        clauses=(("its Pods are running",),),
         said=said,
         remedies=(_fault_remedy(case, case.job.parts[0], said),),
     )

@@ -158,7 +158,7 @@ def _explain_missing_pods(case: Case, finding: Finding, creator: _Creator) -> Fi
         check = check_program_runs_remedy(case, controller)
         finding = with_operator_diagnosis(case, replace(finding, clauses=clauses, remedies=(check,)))
         return finding if finding.clauses else _without_known_cause(case, finding)
-    starting = ("it seems to be starting, because it made progress in the last 5 minutes",)
+    starting = ("it made progress in the last 5 minutes, so it is probably just starting",)
     check = check_program_runs_remedy(case, controller, remedy_prefix_unless_stalled(case))
     finding = replace(finding, status=Effect.WAITS, clauses=(*clauses, starting), remedies=(check,))
     return with_operator_diagnosis(case, finding) if is_untouched_by_controller(case) else finding

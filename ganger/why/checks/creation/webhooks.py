@@ -193,4 +193,4 @@ class UnknownRefusalCheck(CreationCheck):
 def _describe_unknown_failure(said: Quoted) -> Phrase:
     if invalid := _INVALID_OBJECT.search(said.message):
         return (f"the API server rejects its {invalid['kind']} because {invalid['field']} is invalid",)
-    return (f"{said.by} reported {said.reason} with an error that ganger does not recognize",)
+    return (f"{said.by} reported an error that ganger does not recognize ({said.reason})",)

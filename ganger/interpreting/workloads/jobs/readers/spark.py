@@ -65,7 +65,7 @@ _NOT_READ: Final = re.compile(
     r"|spark\.kubernetes\.(?:driver|executor)\.pod\.featureSteps"
     r"|spark\.memory\.offHeap\.size"
 )
-_DERIVED_FROM: Final = re.compile(rb'"COMPLETED"|' + _NOT_READ.pattern.encode())
+_DERIVED_FROM: Final = re.compile(rb'"sparkConf"|"COMPLETED"')
 """Without a match in its JSON, a SparkApplication has no derived field, and need not be decoded."""
 
 SPARK_CONF: Final = fields(" ".join(_FIELDS))
