@@ -14,7 +14,6 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
-from ganger.history.history import newest_event_of
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Finding, Fix, Quoted, Remedy, Stage
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature
@@ -119,7 +118,7 @@ def check_program_runs_remedy(
     """Return a remedy to check that a component runs. `before` and `after` are added around the text."""
     if _works_for_other_jobs(case, program):
         return read_program_log_remedy(case, program, before, after)
-    check = f"{before}check that {program.name} runs"
+    check = f"{before}check that {program.name} is running"
     return _program_log_remedy(case, program, f"{check}, and read its log{after}", f"{check}{after}")
 
 
@@ -141,7 +140,7 @@ def read_program_log_remedy(
     case: Case, program: ClusterComponent, before: str = "", after: str = ""
 ) -> Remedy:
     """Return a remedy to read a running component's log. `before` and `after` are added around the text."""
-    find = f"{before}find the Pod of {program.name}, whose log may tell more{after}"
+    find = f"{before}find the Pod of {program.name}, whose log may say more{after}"
     return _program_log_remedy(case, program, f"{before}read the log of {program.name}{after}", find)
 
 
@@ -200,10 +199,13 @@ def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
 
 def _last_success_of_a_pod(case: Case) -> int:
     """Return when the last of the job's Pods succeeded; 0 if none has, or if the log has no time for it."""
-    kinds, ends = (PodAdded.__name__, PodUpdated.__name__), [0]
-    for pod in (each for each in case.job.pods if each.phase == "Succeeded"):
-        stored = newest_event_of(case.cluster.log, kinds, pod.subject, until=case.state.position)
-        payload = stored and EVENT_READER.decode_event(stored.type, stored.line).payload
+    subjects = sorted(pod.subject for pod in case.job.pods if pod.phase == "Succeeded")
+    ends = [0]
+    # Only the first event that shows a Pod's end has the time, so the newest event is not enough.
+    for _, stored in case.cluster.log.events_with_their_subject(subjects, until=case.state.position):
+        if stored.type not in (PodAdded.__name__, PodUpdated.__name__):
+            continue
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, PodAdded | PodUpdated) and payload.times:
             ends.append(payload.times.finished or 0)
     return max(ends)
