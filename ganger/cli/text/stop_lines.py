@@ -17,7 +17,7 @@ def stops_line(answer: Explanation) -> str:
     if not summary.is_last_told:
         return f"{summary.text}; {when} it {last.text}"
     if summary.count > 1:
-        return f"{summary.text}; last {when}{_first_pod_suffix(last)}"
+        return f"{summary.text}, most recently {when}{_first_pod_suffix(last)}"
     return f"{summary.text}, {when}{_first_pod_suffix(last)}"
 
 
@@ -31,7 +31,9 @@ def all_stop_lines(answer: Explanation) -> list[str]:
         when = format_past_time(answer, stop.time, exact=True)
         lines.append(f"{when} it {stop.text}{_first_pod_suffix(stop)}")
     if undated := summary.count - len(answer.stops):
-        lines.append(f"a counter shows {undated} of the stops, without a time")
+        lines.append(
+            f"only a counter shows {undated} of the stops, so ganger does not know when they happened"
+        )
     return lines
 
 

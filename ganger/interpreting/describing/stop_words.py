@@ -21,8 +21,9 @@ from ganger.interpreting.findings.stops import (
     StopSign,
     is_deletion,
 )
+from ganger.interpreting.workloads.reporters.kubelet import OOM_KILLED
 
-RESTARTED_BY_RULE: Final = "was restarted in place by a rule RestartAllContainers"
+RESTARTED_BY_RULE: Final = "was restarted in place by a RestartAllContainers rule"
 
 _CAUSE_NAMES: Final = {
     StopCause.PREEMPTED_BY_SCHEDULER: "preempted by a scheduler",
@@ -52,9 +53,9 @@ _DETAILS: Final[dict[str, str]] = {
 }
 """Any other detail is shown as it is."""
 _KAI_ACTIONS: Final = {
-    "reclaim": "it was a reclaim, since its Queue used more than its quota or its fair share",
-    "preempt": "it was a preemption by a more important job of the same Queue",
-    "consolidation": "it was a consolidation, since KAI found room for these Pods on other nodes",
+    "reclaim": "KAI reclaimed the capacity because its Queue used more than its quota or its fair share",
+    "preempt": "a job of higher priority in the same Queue preempted it",
+    "consolidation": "KAI consolidated the nodes because it found free capacity for these Pods elsewhere",
     "stalegangeviction": "the gang had fewer Pods than its minimum for too long",
 }
 
@@ -70,6 +71,39 @@ def describe_stop(stop: Stop) -> Phrase:
     if stop.cause is StopCause.PREEMPTED_BY_SCHEDULER and stop.detail:
         words = (*words, _detail_suffix(stop))
     return words
+
+
+def describe_stop_as_cause(stop: Stop) -> Phrase:
+    """Return a sentence for the summary of a finding, such as `container main exited with code 1`."""
+    container = f"container {stop.container}" if stop.container else "a container"
+    match stop.cause:
+        case StopCause.PROBE_FAILED:
+            words = f"{container} failed its {probe_name(stop)}"
+        case StopCause.CONTAINER_FAILED if stop.detail == OOM_KILLED:
+            words = f"{container} ran out of memory ({OOM_KILLED})"
+        case StopCause.CONTAINER_FAILED if stop.exit_code and not stop.detail:
+            words = f"{container} exited with code {stop.exit_code}"
+        case StopCause.CONTAINER_FAILED if stop.detail != StopDetail.ALL_CONTAINERS_RESTARTED:
+            words = f"{container} failed{_detail_suffix(stop)}"
+        case StopCause.EVICTED_BY_KUBELET:
+            pod = f"Pod {stop.pod}" if stop.pod else "a Pod"
+            words = f"{pod} was {describe_kubelet_eviction(stop)}"
+        case _:
+            return "it ", *describe_stop(stop)
+    return (words,)
+
+
+def describe_kubelet_eviction(stop: Stop | StopSign) -> str:
+    """Return words that follow "was" or "were", such as `evicted because the node ran low on memory`."""
+    if stop.detail == StopDetail.POD_DEADLINE:
+        return "stopped for exceeding the activeDeadlineSeconds in the Pod spec"
+    if stop.detail in POD_LIMITS:
+        return f"evicted for exceeding {describe_detail(stop)}"
+    if stop.detail == StopDetail.CRITICAL_POD:
+        return "evicted by the kubelet to admit a critical Pod"
+    if stop.detail and stop.cause is StopCause.EVICTED_BY_KUBELET:
+        return f"evicted because the node ran low on {stop.detail}"
+    return "evicted by the kubelet"
 
 
 def describe_last_eviction(stops: JobStops, *, names_pods: bool) -> Phrase:
@@ -99,7 +133,7 @@ def describe_kai_eviction(stop: Stop) -> Phrase:
 def describe_kai_action(stop: Stop) -> str:
     if stop.cause is StopCause.PREEMPTED_BY_SCHEDULER and not stop.detail:
         return _KAI_ACTIONS["preempt"]
-    return _KAI_ACTIONS.get(stop.detail, "ganger does not know the reason")
+    return _KAI_ACTIONS.get(stop.detail, "ganger does not know why")
 
 
 def time_run_suffix(stop: Stop) -> str:

@@ -134,7 +134,9 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
         )
     if not event.reason and (request := _CONSUMES.search(event.message)):
         why = f"only ProvisioningRequest {request[1]} gets nodes for these Pods, and it was not read"
-        remedy = f"read the conditions of ProvisioningRequest {request[1]}; if it is over, create a new one"
+        remedy = (
+            f"read the conditions of ProvisioningRequest {request[1]}, and create a new one if it is over"
+        )
         obstacle = ScaleUpObstacle(why, remedy, is_certain=False)
         return ScaleUpAnswer(CLUSTER_AUTOSCALER, event, obstacles=(obstacle,))
     return ScaleUpAnswer(CLUSTER_AUTOSCALER, event) if event.reason == REFUSAL else None

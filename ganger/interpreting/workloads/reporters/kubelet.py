@@ -82,14 +82,14 @@ _START_CAUSES: Final = (
     ("command", re.compile(r"executable file .*not found in \$PATH")),
 )
 _NODE_FAULTS: Final = {
-    "DiskPressure": "is short of disk",
-    "MemoryPressure": "is short of memory",
-    "PIDPressure": "is short of process IDs",
+    "DiskPressure": "is low on disk space",
+    "MemoryPressure": "is low on memory",
+    "PIDPressure": "is low on process IDs",
 }
 _NOT_READY_CAUSES: Final = (
     (
         re.compile(r"container runtime is down|PLEG is not healthy"),
-        "has a container runtime that does not answer",
+        "has a container runtime that is not responding",
     ),
     (re.compile(r"NetworkPluginNotReady"), "has no network plugin (CNI) that is ready"),
 )
@@ -231,7 +231,7 @@ def _parse_time_or_zero(text: str | None) -> int:
 
 
 def describe_node_fault(conditions: Sequence[Mapping[str, Any]]) -> tuple[str, Quoted] | None:
-    """Return a phrase for a Node's fault, such as "is short of disk", with its condition; else None."""
+    """Return a phrase for a Node's fault, such as "is low on disk space", with its condition; else None."""
     for condition in sorted(conditions, key=lambda each: each.get("type") != "Ready"):
         kind, status, message = (condition.get(field) or "" for field in ("type", "status", "message"))
         if (kind, status) == ("Ready", "Unknown"):

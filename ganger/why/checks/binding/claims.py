@@ -54,8 +54,8 @@ class ClaimsNotReadyCheck(Check):
                 describe = kubectl("describe", "pvc", claim.name, namespace=pod.namespace)
                 return PodFault(
                     self.codes[0],
-                    "cannot get a volume",
-                    ((f"{_describe_provisioner(case, claim)} failed to create a volume",),),
+                    (f"{_describe_provisioner(case, claim)} failed to create a volume",),
+                    (),
                     untested_remedy(
                         Fix.FIX_VOLUME,
                         "check the StorageClass, its provisioner and the storage's quota",
@@ -76,34 +76,34 @@ class ClaimsNotReadyCheck(Check):
         chosen = next((claim for claim in _unbound_claims(case, pod) if claim.selected_node), None)
         if chosen is not None and chosen.volume is None and not is_refused:
             which = f" for PersistentVolumeClaim {chosen.name}" if named else ""
-            awaited = f"{_describe_provisioner(case, chosen)} has yet to create a volume{which}"
+            awaited = f"{_describe_provisioner(case, chosen)} has not yet created a volume{which}"
         elif (node := pod.node or pod.nominated) and not is_refused:
             found = find_binding_blocker(case.state, replace(pod, node=node))
             if found is None and pod.assumed is not None:
                 return _unfinished_binding_fault(case)
             if found is None or found.waits_for is None:
                 return None
-            awaited = f"the binding waits for {found.waits_for}"
+            awaited = f"the binding is waiting for {found.waits_for}"
         else:
             return None
         return PodFault(
             self.codes[1],
-            "cannot be bound before volumes or devices are ready",
-            ((awaited,),),
+            (awaited,),
+            (("a node is chosen, and the binding follows once the volumes and devices are ready",),),
             untested_remedy(
-                Fix.WAIT, "wait; if it takes minutes, check that the provisioner or the driver runs"
+                Fix.WAIT, "wait, and if it takes minutes, check that the provisioner or the driver is running"
             ),
             status=Effect.WAITS,
         )
 
 
 def _unfinished_binding_fault(case: Case) -> PodFault:
-    check = "if that lasts, check that ganger schedule runs, and read its log"
+    check = "if that lasts, check that ganger schedule is running, and read its log"
     step = check if case.state.observed is not None else "run the scheduler"
     return PodFault(
         "binding.unfinished",
-        "must still be bound",
-        (("ganger has chosen the nodes, and has not finished the bindings",),),
+        ("ganger has chosen the nodes, but has not finished binding the Pods",),
+        (),
         untested_remedy(Fix.WAIT, step),
         status=Effect.WAITS,
     )

@@ -24,10 +24,16 @@ from ganger.why.checks.common.program_logs import (
 )
 
 _TEXTS_BY_PLUGIN: Final = {
-    "VolumeBinding": ("its volumes did not become ready", "check the claims and their provisioner"),
-    "DynamicResources": ("its devices did not become ready", "check the ResourceClaims and their driver"),
+    "VolumeBinding": (
+        "the binding failed because its volumes did not become ready",
+        "check the claims and their provisioner",
+    ),
+    "DynamicResources": (
+        "the binding failed because its devices did not become ready",
+        "check the ResourceClaims and their driver",
+    ),
 }
-_RETRY_PREFIX: Final = "wait for the next attempt; if it fails again, "
+_RETRY_PREFIX: Final = "wait for the next attempt, and if that fails too, "
 
 
 class FailedBindingCheck(Check):
@@ -53,26 +59,31 @@ class FailedBindingCheck(Check):
             or (failure := parse_bind_failure(last.message, is_known=was_binding_refused(pod))) is None
         ):
             return None
-        why, remedy = _TEXTS_BY_PLUGIN.get(failure.plugin, ("the binding failed", ""))
+        why, remedy = _TEXTS_BY_PLUGIN.get(
+            failure.plugin, ("the scheduler chose a node, but the binding failed", "")
+        )
         if failure.webhook:
             why, remedy = (
-                f"webhook {failure.webhook} did not allow the binding",
+                f"webhook {failure.webhook} did not allow the binding to a node",
                 "check that webhook and its rules",
             )
         elif failure.policy:
             why, remedy = (
-                f"ValidatingAdmissionPolicy {failure.policy} did not allow the binding",
+                f"ValidatingAdmissionPolicy {failure.policy} did not allow the binding to a node",
                 "check that policy and its rules",
             )
         elif failure.is_denied:
-            why, remedy = "the API server denied the binding", "allow the scheduler to create pods/binding"
+            why, remedy = (
+                "the API server denied the binding to a node",
+                "allow the scheduler to create pods/binding",
+            )
         quote = Quoted(
             by=pod.spec.scheduler, reason=last.reason, message=last.message, since=last.since, last=last.since
         )
         return PodFault(
             self.codes[0],
-            "could not be bound",
-            ((f"a node was chosen, but {why}",),),
+            (why,),
+            (),
             untested_remedy(Fix.FIX_BINDING, remedy)
             if remedy
             else (_read_scheduler_log_remedy(case, quote),),

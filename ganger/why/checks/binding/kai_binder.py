@@ -110,8 +110,10 @@ def _bind_request_creation_time(request: Mapping[str, Any]) -> int:
 
 def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault:
     is_late = bool(since) and case.now - since > _BINDER_TIMEOUT_US
-    clauses: tuple[Phrase, ...] = ((f"{evidence}, and a binder that works answers within a minute",),)
+    clauses: tuple[Phrase, ...] = ((f"{evidence}, and a healthy binder responds within a minute",),)
+    cause: Phrase = ("KAI's scheduler chose a node, but KAI's binder has not made the binding",)
     if outage := outage_of(case, KAI_BINDER.pods):
+        cause = ("KAI's scheduler chose a node, but KAI's binder is not running",)
         clauses = (outage.clause, *clauses)
         remedy = outage.remedy
     else:
@@ -119,7 +121,7 @@ def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault
         remedy = check if check.subjects else replace(check, commands=(_FIND_BINDER,))
     return PodFault(
         UnboundByKaiBinderCheck.codes[1],
-        "got a node from KAI's scheduler, but no binding from its binder",
+        cause,
         clauses,
         (replace(remedy, kind=Fix.START_BINDER),),
         status=Effect.BLOCKS if is_late or outage else Effect.WAITS,
@@ -130,25 +132,28 @@ def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault
 def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
     failure = parse_bind_failure(error.message, is_known=True)
     is_lasting = error.last - error.since > _BINDER_TIMEOUT_US or (failure is not None and failure.is_denied)
-    why: Phrase = ("KAI chose a node, but its binder failed, and tries again",)
+    why: Phrase = ("KAI's scheduler chose a node, but KAI's binder failed to make the binding",)
+    clauses: tuple[Phrase, ...] = (("the binder keeps retrying",),)
     remedies = untested_remedy(
-        Fix.FIX_BINDING, "fix what the binder reports; its log has more details", _FIND_BINDER
+        Fix.FIX_BINDING, "fix what the binder reports, and read its log for details", _FIND_BINDER
     )
     if found := _RESERVATION_POD_PATTERN.search(error.message):
-        why, remedy = _diagnose_reservation_pod(case, Ref.parse(f"Pod/{found[1]}"))
+        why = ("KAI's binder cannot reserve a shared GPU because its reservation Pod did not start",)
+        clause, remedy = _diagnose_reservation_pod(case, Ref.parse(f"Pod/{found[1]}"))
+        clauses = (clause,)
         remedies = (remedy,)
         is_lasting = True
     status = Effect.BLOCKS if is_lasting else Effect.WAITS
-    return PodFault(UnboundByKaiBinderCheck.codes[0], "could not be bound", (why,), remedies, error, status)
+    return PodFault(UnboundByKaiBinderCheck.codes[0], why, clauses, remedies, error, status)
 
 
 def _diagnose_reservation_pod(case: Case, pod: Ref) -> tuple[Phrase, Remedy]:
     """Return a clause on the reservation Pod, and its remedy. The binder deletes it after each failure."""
-    why = ("KAI's binder reserves a shared GPU with ", pod, ", which did not start")
+    why = ("that is ", pod)
     real = case.original or case
     if pod.key in real.state.pods and (obstacle := diagnose_obstacle(real, pod)):
         return (*why, obstacle.reason), obstacle.remedy(Fix.FIX_BINDING)
-    phrase = ("make KAI's reservation Pods start: see the Events of ", pod)
+    phrase = ("read the Events of ", pod, " to see why KAI's reservation Pods do not start")
     return why, Remedy(kind=Fix.FIX_BINDING, phrase=phrase, commands=(kubectl_on_object("describe", pod),))
 
 

@@ -1,7 +1,6 @@
 """A gang has Pods on nodes, but fewer than it needs."""
 
 from collections.abc import Iterator
-from typing import Final
 
 from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
@@ -13,8 +12,6 @@ from ganger.why.case.failed_pods import has_pod_controller
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import remedy_prefix_unless_stalled
-
-_SUMMARY: Final = ("its gang is below its minimum",)
 
 
 class GangBelowMinimumCheck(Check):
@@ -40,11 +37,8 @@ class GangBelowMinimumCheck(Check):
         yield Finding(
             code=self.codes[0],
             status=Effect.WAITS,
-            summary=_SUMMARY,
-            clauses=(
-                (f"it has {bound} on nodes, and needs {needs}",),
-                ("it is retried before other gangs of its priority",),
-            ),
+            summary=(f"its gang has only {bound} on nodes, and needs {needs}",),
+            clauses=(("the scheduler retries it before other gangs of the same priority",),),
             remedies=untested_remedy(
                 Fix.DELETE_MEMBERS, "to free the nodes meanwhile, suspend or delete the job"
             ),
@@ -56,8 +50,11 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     """Return the finding for a gang that needs new Pods, since no member waits for a node."""
     needs, noun = short.group.min_count, "Pod" if short.group.kind == POD_GROUP else "group"
     lacking = needs - short.counted
-    stands = "are bound or have succeeded" if short.has_succeeded else "are bound"
-    has = f"{short.counted} of {count_noun(needs, noun)} {stands}, and it lacks {count_noun(lacking, noun)}"
+    stands = f"{by_count(short.counted, 'is', 'are')} bound"
+    if short.has_succeeded:
+        stands += f" or {by_count(short.counted, 'has', 'have')} succeeded"
+    summary = f"its gang is {count_noun(lacking, noun)} short of its minimum of {needs}"
+    has = f"{short.counted} of {count_noun(needs, noun)} {stands}"
     missing = by_count(lacking, "the missing Pod", f"the {lacking} missing Pods")
     if short.group.kind != POD_GROUP:
         missing = "the missing Pods"
@@ -72,7 +69,7 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     return Finding(
         code="binding.short",
         status=status,
-        summary=_SUMMARY,
+        summary=(summary,),
         clauses=(*([(*leaves, f" {verb} too few Pods")] if leaves else ()), (has,), (why,)),
         remedies=untested_remedy(Fix.NEXT_STEP, step),
         results_from=(Stage.STARTUP,),

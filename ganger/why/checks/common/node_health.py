@@ -115,16 +115,16 @@ def _node_conditions(case: Case, node: str) -> Sequence[Mapping[str, Any]]:
     return (case.manifests_at([position])[position].get("status") or {}).get("conditions") or ()
 
 
-_IF_SHUT_DOWN: Final = "delete a Node or taint it out-of-service only once its machine is certainly shut down"
+_IF_SHUT_DOWN: Final = "delete the Node or taint it out-of-service, but only if its machine is certainly off"
 
 
 def describe_stuck_pods(state: State, pods: Sequence[Pod]) -> Phrase:
     """Describe which terminating Pods have not ended, and on which nodes."""
     nodes, count = sorted({str(pod.node) for pod in pods}), len(pods)
     which = RefList.of(*(pod.subject for pod in pods))
-    what = f" on {first_few(nodes)} {by_count(count, 'has', 'have')} not ended"
+    what = f" on {first_few(nodes)} {by_count(count, 'has', 'have')} not terminated"
     if all(is_node_unreachable(state, node) for node in nodes):
-        return which, f"{what}: {by_count(len(nodes), 'the node is', 'the nodes are')} unreachable"
+        return which, f"{what} because {by_count(len(nodes), 'the node is', 'the nodes are')} unreachable"
     return which, f"{what} within the grace period"
 
 
@@ -137,6 +137,6 @@ def stuck_pod_remedies(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
         return (Remedy(kind=Fix.CHECK_POD, phrase=phrase),)
     look = f"check the kubelet and the container runtime of {first_few(nodes)}"
     if all(is_node_unreachable(state, node) for node in nodes):
-        look = f"bring {first_few(nodes)} back; {_IF_SHUT_DOWN}"
+        look = f"bring {first_few(nodes)} back, or {_IF_SHUT_DOWN}"
     commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
     return untested_remedy(Fix.REPAIR_NODE, look, *commands)

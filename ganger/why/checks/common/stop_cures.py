@@ -46,7 +46,7 @@ def find_suspect_node(stops: Iterable[Stop]) -> str | None:
 
 
 def suspect_node_cure(node: str) -> Remedy:
-    text = f"check node {node}: different Pods failed first on it, while their peers ran elsewhere"
+    text = f"check node {node}, because different Pods failed first on it, while their peers ran elsewhere"
     return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", node))
 
 
@@ -73,7 +73,7 @@ def _cure(kind: RemedyKind, text: str, *commands: str) -> Remedy:
 
 def _against_preemption(case: Case, stop: Stop) -> Remedy:
     if stop.detail == StopDetail.RECLAIM:
-        return _cure(Fix.RAISE_QUOTA, "it ran on borrowed quota, so raise the own quota of its queue")
+        return _cure(Fix.RAISE_QUOTA, "raise its queue's own quota, because it ran on borrowed quota")
     return _cure(Fix.RAISE_PRIORITY, "give it a higher priority, or save checkpoints to lose less work")
 
 
@@ -107,7 +107,7 @@ def _against_deletion(case: Case, stop: Stop) -> Remedy:
 def _against_drain(case: Case, stop: Stop) -> Remedy:
     if stop.detail == StopDetail.DELETION:  # no PodDisruptionBudget prevents that
         return _cure(
-            Fix.CHECK_JOB, "ask your administrator to let it end before a drain, or save checkpoints"
+            Fix.CHECK_JOB, "ask your administrator to let it finish before a drain, or save checkpoints"
         )
     return _cure(Fix.CHECK_JOB, "agree on a PodDisruptionBudget with your administrator, or save checkpoints")
 
@@ -127,7 +127,7 @@ def _against_eviction(case: Case, stop: Stop) -> Remedy:
         text = "ask your administrator to turn off Volcano's action shuffle, or save checkpoints"
         return _cure(Fix.CONFIGURE, text)
     events = kubectl("get", "events", namespace=case.ref.namespace)
-    return _cure(Fix.READ_WARNING, "read in the Events why it was evicted", events)
+    return _cure(Fix.READ_WARNING, "read the Events to see why it was evicted", events)
 
 
 def _against_lost_node(case: Case, stop: Stop) -> Remedy:
@@ -162,7 +162,7 @@ def _against_restart(case: Case, stop: Stop) -> Remedy:
         return _against_failed_container(case, stop)
     text = f"find out why Pod {stop.pod} fails" if stop.pod else "find out which Pod fails first, and why"
     if any(part.ref.kind == "LeaderWorkerSet" for part in case.job.parts):
-        text += "; with leaderWorkerTemplate.restartPolicy: None, a failure does not recreate the group"
+        text += " (with leaderWorkerTemplate.restartPolicy: None, a failure does not recreate the group)"
     return _cure(Fix.READ_LOGS, text)
 
 

@@ -33,7 +33,7 @@ def expected_delay(case: Case) -> str | None:
     failed = [pod for pod in case.job.pods if pod.phase == "Failed"]
     if any(_may_be_in_backoff(case, pod) for pod in failed):
         return (
-            f"{count_noun(len(failed), 'Pod')} failed; a controller waits before it tries again or gives up"
+            f"{count_noun(len(failed), 'Pod')} failed, and a controller waits before it retries or gives up"
         )
     return None
 

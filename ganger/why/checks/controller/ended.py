@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from ganger.domain.events import ObjectGone
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
 from ganger.history.history import newest_event_of
-from ganger.interpreting.describing.stop_words import describe_stop
+from ganger.interpreting.describing.stop_words import describe_stop_as_cause, time_run_suffix
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
@@ -50,6 +50,22 @@ _IGNORE_DISRUPTIONS: Final = (
 _FAILS_AFTER_STOP_US: Final = 600 * SECOND
 """A controller may count a Pod only after its grace period, and a driver gives up even later."""
 _CURED_IN_TEMPLATE: Final = (StopCause.EVICTED_BY_KUBELET, StopCause.SCALED_DOWN)
+_BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
+_CAUSES_BY_REASON: Final = {
+    _BACKOFF_LIMIT_EXCEEDED: "its Pods failed more often than its backoffLimit allows",
+    "PodFailurePolicy": "a failed Pod matched a FailJob rule of its podFailurePolicy",
+    "FailedIndexes": "some of its indexes used up their backoffLimitPerIndex, or matched a FailIndex rule",
+    "MaxFailedIndexesExceeded": "more of its indexes failed than maxFailedIndexes allows",
+    "ValidationFailed": "{by} rejected its spec as invalid",
+    "AppFailed": "its Ray application failed",
+    "SubmissionFailed": "the submission of its Ray job failed",
+}
+"""What the reason in a failed job's status means."""
+_CAUSES_BY_MESSAGE: Final = {
+    "reached the specified backoff limit": _CAUSES_BY_REASON[_BACKOFF_LIMIT_EXCEEDED],
+    "failed to run spark-submit": "spark-submit exited with an error",
+}
+"""The same for operators that give one reason for all failures, by words in their message."""
 
 
 class JobEndedCheck(Check):
@@ -83,7 +99,7 @@ class JobEndedCheck(Check):
                 clauses=(
                     (
                         job.parts[0].ref,
-                        f" has succeeded{_at_time_suffix(top.succeeded)}, and wants no more Pods",
+                        f" finished{_at_time_suffix(top.succeeded)}, and needs no more Pods",
                     ),
                 ),
             )
@@ -93,11 +109,11 @@ class JobEndedCheck(Check):
                 if top is not None and top.restarts and not top.has_ended:
                     yield _restarting_finding(case, part)
                 elif part.facts.resume:
-                    yield with_volcano_policy(case, part, _aborted_finding(part, part.facts, said))
+                    yield with_volcano_policy(case, part, _aborted_finding(part, part.facts, said), None)
                 elif said.reason == "DeadlineExceeded":
                     yield _deadline_exceeded_finding(case, part, part.facts, said)
                 else:
-                    yield with_volcano_policy(case, part, _failed_finding(case, part, said))
+                    yield _failed_finding(case, part, said)
                 return
         if len(job.bound) < (job.needed or 0):
             for part, facts in unfinished_job_objects(case):
@@ -108,28 +124,31 @@ class JobEndedCheck(Check):
 
 def _restarting_finding(case: Case, part: JobPart) -> Finding:
     leaving = [pod for pod in case.job.pods if pod.deletion is not None and not pod.terminal]
-    clauses: list[Phrase] = [
-        ("after the failure of ", part.ref, ", its Pods are created again when the old ones have ended")
-    ]
+    clauses: list[Phrase] = [("its controller restarts it once the old Pods are gone",)]
     remedies: tuple[Remedy, ...] = (
         Remedy(kind=Fix.WAIT, phrase=("wait until its controller has restarted it",)),
     )
     refs = [Ref.parse(pod.subject) for pod in leaving]
     stuck = [pod for pod in leaving if is_termination_overdue(case.state, pod, case.now)]
-    if leaving:
-        clauses.append(("still terminating: ", *join_first_few((ref,) for ref in refs)))
+    has_own_finding = bool(stuck and case.job.missing)
+    if leaving and not has_own_finding:
+        clauses.append(
+            (
+                *join_first_few((ref,) for ref in refs),
+                f" {by_count(len(refs), 'is', 'are')} still terminating",
+            )
+        )
     if stuck:
-        # Else that cause has them.
-        remedies = () if case.job.missing else stuck_pod_remedies(case.state, stuck)
+        remedies = () if has_own_finding else stuck_pod_remedies(case.state, stuck)
     elif leaving:
-        phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
+        phrase = ("if ", refs[0], " does not terminate, check its node and its finalizers")
         remedies = (
             Remedy(kind=Fix.CHECK_POD, phrase=phrase, commands=(kubectl_on_object("describe", refs[0]),)),
         )
     return Finding(
         code=Code.CONTROLLER_RESTARTS,
         status=Effect.BLOCKS if stuck else Effect.WAITS,
-        summary=("it restarts",),
+        summary=("it is restarting because ", part.ref, " failed"),
         clauses=tuple(clauses),
         remedies=remedies,
         results_from=(Code.SCHEDULING_MEMBER_STUCK,) if stuck else (Stage.STARTUP,),
@@ -140,13 +159,8 @@ def _aborted_finding(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
     return Finding(
         code=Code.CONTROLLER_SUSPENDED,
         status=Effect.BLOCKS,
-        summary=("it is aborted",),
-        clauses=(
-            (
-                part.ref,
-                f" was suspended or aborted{_at_time_suffix(said)}, and creates no Pods until it is resumed",
-            ),
-        ),
+        summary=("it was suspended or aborted",),
+        clauses=((part.ref, f" stopped{_at_time_suffix(said)}, and creates no Pods until it is resumed"),),
         said=said if said.message else None,
         remedies=(Remedy(kind=Fix.RESUME, phrase=("resume ", part.ref), commands=(facts.resume,)),),
         results_from=(Stage.STARTUP,),
@@ -156,47 +170,77 @@ def _aborted_finding(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
 def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
     """Return the finding of a failed job or part, led by the stop or the Pod that made it fail."""
     is_top = part is case.job.parts[0]
+    stop = stop_that_failed_job(case)
     finding = Finding(
         code=Code.CONTROLLER_FAILED if is_top else Code.CONTROLLER_CHILD_FAILED,
         status=Effect.BLOCKS,
-        summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
+        summary=_describe_reported_cause(case, quote),
         clauses=tuple(_failure_clauses(case, part, quote)),
         said=quote,
         remedies=(_resubmission(case),),
         results_from=(Stage.SCHEDULING, Stage.STARTUP),
     )
-    stop = stop_that_failed_job(case)
     if stop is None:
-        return _with_warning_of_deleted_pod(case, finding, quote)
-    finding = replace(finding, remedies=(_resubmission_after(case, part, stop),))
+        finding = _with_warning_of_deleted_pod(case, finding, quote)
+    else:
+        finding = _with_fatal_stop(case, part, finding, stop)
+    finding = with_volcano_policy(case, part, finding, stop)
+    if is_top:
+        return finding
+    return replace(finding, summary=("its ", part.ref, " failed because ", *finding.summary))
+
+
+def _describe_reported_cause(case: Case, quote: Quoted) -> Phrase:
+    """Return the cause of a failure as far as the status of the job and of its parts shows it."""
+    if quote.reason != _BACKOFF_LIMIT_EXCEEDED and (child := _part_at_backoff_limit(case)):
+        return "the Pods of ", child.ref, " failed more often than its backoffLimit allows"
+    if quote.reason in _CAUSES_BY_REASON:
+        return (_CAUSES_BY_REASON[quote.reason].format(by=quote.by),)
+    for words, cause in _CAUSES_BY_MESSAGE.items():
+        if words in quote.message:
+            return (cause,)
+    reason = f" with the reason {quote.reason}" if quote.reason not in ("", "Failed", "FAILED") else ""
+    return (f"{quote.by or 'its controller'} marked it as failed{reason}",)
+
+
+def _with_fatal_stop(case: Case, part: JobPart, finding: Finding, stop: Stop) -> Finding:
+    """Return the finding of a failed `part` with the stop that made it fail as its cause."""
+    summary, clauses = describe_stop_as_cause(stop), finding.clauses
     if stop.cause in FAILURES:
-        return replace(finding, summary=(*finding.summary, ", since it ", *describe_stop(stop)))
-    if stop.cause in _CURED_IN_TEMPLATE:
-        finding = replace(finding, said=stop.said or quote)
-    lost = "lost" if stop.detail == StopDetail.REBOOT else "evicted"
-    counted = f", and each {lost} Pod counts as failed" if _counts_evictions(part) else ""
-    return replace(finding, clauses=(("it ", *describe_stop(stop), counted), *finding.clauses))
+        summary = (*summary, time_run_suffix(stop))
+    elif _counts_evictions(part):
+        lost = "lost" if stop.detail == StopDetail.REBOOT else "evicted"
+        clauses = ((f"each {lost} Pod counts as failed",), *clauses)
+    if limited := _part_at_backoff_limit(case):
+        summary = (*summary, f", and the {limited.ref.kind} reached its backoffLimit")
+    return replace(
+        finding,
+        summary=summary,
+        clauses=clauses,
+        said=(stop.said if stop.cause in _CURED_IN_TEMPLATE else None) or finding.said,
+        remedies=(_resubmission_after(case, part, stop),),
+    )
 
 
 def _failure_clauses(case: Case, part: JobPart, quote: Quoted) -> Iterator[Phrase]:
     if unplaced := [(Ref.parse(pod.subject),) for pod in case.job.pending]:
         yield *join_first_few(unplaced), " never got a node"
-    yield part.ref, f" has failed{_at_time_suffix(quote)}, and creates no more Pods"
-    if quote.reason == "BackoffLimitExceeded":
-        yield ("its Pods have failed more often than its backoffLimit allows",)
-    elif child := next(filter(_has_exceeded_backoff_limit, case.job.parts), None):
-        yield "the Pods of ", child.ref, " have failed more often than its backoffLimit allows"
-    if quote.reason == "ValidationFailed":
-        yield (f"{quote.by} refuses its spec as invalid",)
-    if failed := _failed_pods(case):
-        which: Phrase = (f"the newest is {failed[-1].name}",)
-        if len(failed) > 1 and (stop := stop_of_first_failed_pod(case)):
-            which = ("in its last run, ", *name_first_pod(case, stop), " failed first")
-        yield f"{count_noun(len(failed), 'Pod')} failed; ", *which
+    yield part.ref, f" failed{_at_time_suffix(quote)}, and creates no more Pods"
+    failed = _failed_pods(case)
+    if len(failed) == 1:
+        yield (f"the failed Pod is {failed[0].name}",)
+    elif failed and (stop := stop_of_first_failed_pod(case)):
+        yield f"{len(failed)} Pods failed, and in the last run ", *name_first_pod(case, stop), " failed first"
+    elif failed:
+        yield (f"{len(failed)} Pods failed, and the newest is {failed[-1].name}",)
+
+
+def _part_at_backoff_limit(case: Case) -> JobPart | None:
+    return next(filter(_has_exceeded_backoff_limit, case.job.parts), None)
 
 
 def _has_exceeded_backoff_limit(part: JobPart) -> bool:
-    return bool(part.facts and part.facts.failed and part.facts.failed.reason == "BackoffLimitExceeded")
+    return bool(part.facts and part.facts.failed and part.facts.failed.reason == _BACKOFF_LIMIT_EXCEEDED)
 
 
 def _failed_pods(case: Case) -> list[Pod]:
@@ -218,8 +262,8 @@ def _run_again(case: Case) -> Phrase:
 def _resubmission(case: Case) -> Remedy:
     again = _run_again(case)
     if case.job.pending:
-        return Remedy(kind=Fix.RESUBMIT, phrase=("make room for all its Pods, and then ", *again))
-    remedy = Remedy(kind=Fix.RESUBMIT, phrase=("remove the cause of the failure, and ", *again))
+        return Remedy(kind=Fix.RESUBMIT, phrase=("free enough capacity for all its Pods, and then ", *again))
+    remedy = Remedy(kind=Fix.RESUBMIT, phrase=("fix the cause of the failure, and ", *again))
     if failed := _failed_pods(case):
         return replace(remedy, commands=logs_of_first_failure(case, otherwise=failed[-1]))
     return remedy
@@ -230,8 +274,8 @@ def _with_warning_of_deleted_pod(case: Case, finding: Finding, quote: Quoted) ->
     if case.job.pending or _failed_pods(case) or not (gone := _last_warning_of_deleted_pod(case)):
         return finding
     pod, warning = gone
-    quotes_warning = quote.reason == "BackoffLimitExceeded" or not quote.message
-    clause = (pod, f" is deleted, and its last warning was {warning.reason}")
+    quotes_warning = quote.reason == _BACKOFF_LIMIT_EXCEEDED or not quote.message
+    clause = (pod, f" was deleted, and its last warning was {warning.reason}")
     return replace(finding, clauses=(*finding.clauses, clause), said=warning if quotes_warning else quote)
 
 
@@ -249,7 +293,7 @@ def stop_that_failed_job(case: Case) -> Stop | None:
         return None
     stops = case.read_stops().stops
     recent = [stop for stop in stops if -SECOND <= failure.since - stop.at <= _FAILS_AFTER_STOP_US]
-    if failure.reason == "BackoffLimitExceeded":  # only the last Pod has exceeded the limit
+    if failure.reason == _BACKOFF_LIMIT_EXCEEDED:  # only the last Pod has exceeded the limit
         recent = recent[-1:] if _counts_evictions(part) or any(map(is_deletion, recent[-1:])) else []
     last = next((stop for stop in reversed(recent) if stop.cause not in OWN_FAILURES), None)
     if last is None:
@@ -293,24 +337,25 @@ def _resubmission_after(case: Case, part: JobPart, stop: Stop) -> Remedy:
     if _counts_evictions(part) and can_be_ignored and stop.cause not in _CURED_IN_TEMPLATE:
         return Remedy(kind=Fix.RESUBMIT, phrase=(*again, f", with {_IGNORE_DISRUPTIONS}"))
     cure = cure_for(case, stop)
-    return Remedy(kind=Fix.RESUBMIT, phrase=(*cure.phrase, "; then ", *again), commands=cure.commands)
+    return Remedy(kind=Fix.RESUBMIT, phrase=(*cure.phrase, ", and then ", *again), commands=cure.commands)
 
 
 def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote: Quoted | None) -> Finding:
-    when = "" if facts.deadline is None else f" at {rfc3339(facts.deadline)}"
-    detail: Phrase = ("the time for which its Pods wait counts, too",)
+    subject: Phrase = ("it",) if part is case.job.parts[0] else ("its ", part.ref)
+    when = "has passed" if facts.deadline is None else f"passed at {rfc3339(facts.deadline)}"
+    detail: Phrase = ("the time that its Pods spend waiting counts, too",)
     again = _run_again(case) if _starts_its_next_job(case) else ("submit it again",)
     remedy: Phrase = (*again, " with a larger activeDeadlineSeconds")
     if quote and not case.job.pods and (gone := _last_warning_of_deleted_pod(case)):
         pod, quote = gone
-        detail = (pod, " is deleted, and the last word about it was a warning")
-        remedy = ("remove the cause of that warning, and ", *again)
+        detail = (pod, f" was deleted, and its last warning was {quote.reason}")
+        remedy = ("fix the cause of that warning, and ", *again)
     return Finding(
         code=Code.CONTROLLER_DEADLINE_EXCEEDED,
         status=Effect.BLOCKS,
-        summary=("it has failed, since its deadline is over" if quote else "its deadline is over",),
+        summary=(*subject, " exceeded its activeDeadlineSeconds"),
         clauses=(
-            ("activeDeadlineSeconds of ", part.ref, f" ran out{when}"),
+            ("the deadline of ", part.ref, f" {when}"),
             detail,
         ),
         said=quote,

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.kube.phrase import Phrase
-from ganger.interpreting.describing.stop_words import describe_stop
+from ganger.interpreting.describing.stop_words import describe_stop_as_cause, time_run_suffix
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.interpreting.findings.remedy_kinds import Fix
@@ -36,10 +36,10 @@ class GroupPodsFailedCheck(Check):
         remedies = [_new_pods_remedy(case)]
         summary: Phrase = (describe_failed_pods(case.job),)
         if stop := failure_after_start(case):
-            summary = (*summary, ", since it ", *describe_stop(stop))
+            summary = (*summary, " because ", *describe_stop_as_cause(stop), time_run_suffix(stop))
             remedies.insert(0, cure_for(case, stop))
         if (dead := dead_workload_of(case)) is not None:
-            clauses.append(("Kueue keeps its quota, and waits for replacement Pods",))
+            clauses.append(("Kueue keeps its quota reserved, and is waiting for replacement Pods",))
             if deletion := deletion_of_all([describe_dead_workload(case, dead)]):
                 give_up = ("to give it up, ", *deletion.phrase)
                 remedies.append(Remedy(kind=Fix.NEXT_STEP, phrase=give_up, commands=deletion.commands))
@@ -58,6 +58,6 @@ def _new_pods_remedy(case: Case) -> Remedy:
     pod = min(failed, key=lambda each: (each.deletion is not None, each.key))  # a deleted Pod was stopped
     return Remedy(
         kind=Fix.NEXT_STEP,
-        phrase=("remove the cause of the failure, and create the failed Pods again",),
+        phrase=("fix the cause of the failure, and create the failed Pods again",),
         commands=() if case.state.observed is None else logs_of_first_failure(case, otherwise=pod),
     )

@@ -47,7 +47,7 @@ class LostRayJobCheck(Check):
         submitter = next((part for part in case.job.parts if part.ref.kind == "Job"), None)
         if submitter is None or submitter.facts is None or (end := submitter.facts.succeeded) is None:
             return
-        ended = ("its submitter, ", submitter.ref, f", ended at {rfc3339(end.since)}")
+        ended = ("its submitter, ", submitter.ref, f", finished at {rfc3339(end.since)}")
         submitted = _last_submission_time(case, submitter)
         if loss := _describe_head_loss(case, submitted):
             yield _lost_job_finding(case, loss, ended, submitted)
@@ -57,7 +57,7 @@ class LostRayJobCheck(Check):
                 status=Effect.CLEARED,
                 topic=Topic.NOTE,
                 summary=("its jobStatus RUNNING may be out of date",),
-                clauses=(ended, ("`ray job list` on its head shows whether it still runs",)),
+                clauses=(ended, ("`ray job list` on its head shows whether it is still running",)),
             )
 
 
@@ -93,7 +93,7 @@ def _lost_job_finding(case: Case, loss: Phrase, ended: Phrase, submitted: int) -
     heads = {pod.uid for pod in case.job.pods if is_ray_head(pod)}
     if stops := [stop for stop in case.stops.stops if stop.pod_uid in heads and stop.at > submitted]:
         cure = cure_for(case, stops[0])
-        phrase = ("for its head, ", *cure.phrase, "; then ", *remedy.phrase)
+        phrase = ("for its head, ", *cure.phrase, ", and then ", *remedy.phrase)
         remedy = Remedy(kind=Fix.RESUBMIT, phrase=phrase, commands=cure.commands)
     stale = "its jobStatus RUNNING is out of date"
     if gpus := to_card_count(total_gpus_of_pods(case, case.job.bound)):
@@ -101,7 +101,7 @@ def _lost_job_finding(case: Case, loss: Phrase, ended: Phrase, submitted: int) -
     return Finding(
         code=Code.CONTROLLER_JOB_LOST,
         status=Effect.BLOCKS,
-        summary=("its Ray job was lost with its head",),
+        summary=("its Ray job was lost when the Ray head went down",),
         clauses=(loss, (*ended, ", so nothing submits the job again"), (stale,)),
         remedies=(remedy,),
     )

@@ -38,16 +38,21 @@ def diagnose_domain_daemon(case: Case, pod: Pod) -> tuple[str, Remedy]:
     """
     daemon = _find_daemon(case, pod)
     if daemon is None:
-        return "ganger has found no daemon of that domain on the same node", _list_daemons_remedy()
+        return "ganger found no daemon of that domain on the same node", _list_daemons_remedy()
     ref = Ref.parse(daemon.subject)
     failing = failing_containers(case, daemon)
     if any(each.failure or each.before for each in failing):
         remedy = _daemon_remedy(Fix.READ_LOGS, "read the log of", ref, kubectl_logs_command(ref))
-        return "the daemon of that domain crashes on the same node", remedy
+        return "the daemon of that domain is crashing on the same node", remedy
     if failing or daemon.phase != "Running":
-        remedy = _daemon_remedy(Fix.CHECK_POD, "find out what stops", ref, kubectl_on_object("describe", ref))
+        remedy = _daemon_remedy(
+            Fix.CHECK_POD, "find out what is blocking", ref, kubectl_on_object("describe", ref)
+        )
         return "the daemon of that domain has not started on the same node", remedy
-    return "the daemon of that domain runs on the same node, but may not be ready", _list_daemons_remedy()
+    return (
+        "the daemon of that domain is running on the same node, but may not be ready",
+        _list_daemons_remedy(),
+    )
 
 
 def _daemon_remedy(kind: RemedyKind, step: str, daemon: Ref, command: str) -> Remedy:

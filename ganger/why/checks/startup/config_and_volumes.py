@@ -1,6 +1,6 @@
 """The kubelet lacks a ConfigMap, a Secret or a volume of a Pod."""
 
-from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Fix, Remedy
@@ -36,18 +36,18 @@ class MissingConfigMapOrSecretCheck(StartupCheck):
             why = f"the kubelet cannot create the configuration of {describe_container(container)}"
             change = "correct the env, the mounts or the securityContext of the container"
             if kubelet.would_run_as_root(container.message):
-                why = f"{describe_container(container)} has runAsNonRoot, and its image may run as root"
+                why = f"{describe_container(container)} sets runAsNonRoot, but its image may run as root"
                 change = "set securityContext.runAsUser to a number other than 0 in the template"
             remedy = untested_remedy(Fix.FIX_TEMPLATE, change)
-            return PodFault(self.codes[1], "cannot create a container", ((why,),), remedy, quote)
+            return PodFault(self.codes[1], (why,), remedies=remedy, said=quote)
         source = Ref(missing.kind, case.ref.namespace, missing.name) if missing.name else f"a {missing.kind}"
         user = describe_container(container) if container else "a volume"
-        lacks = f"has no key {missing.key}" if missing.key else "does not exist"
+        cause: Phrase = (source, f" has no key {missing.key}" if missing.key else " does not exist")
         change = f"add the key {missing.key} to " if missing.key else "create "
         return PodFault(
             self.codes[0],
-            f"cannot start without a {'key of a ' if missing.key else ''}{missing.kind}",
-            ((source, f" {lacks}, and {user} needs it"),),
+            cause,
+            ((f"{user} needs it",),),
             (Remedy(kind=Fix.CREATE, phrase=(change, source, ", or correct the name in the template")),),
             quote,
         )
@@ -78,24 +78,24 @@ class VolumeNotMountedCheck(StartupCheck):
         name = kubelet.parse_volume_name(event.message)
         volume = f"volume {name}" if name else "a volume"
         remedy = "check the volume, its server, and its driver on the node"
+        code = self.codes[0]
         if kubelet.is_wrong_host_path(event.message):
-            code, verb, why = self.codes[0], "mount", f"the path of {volume} is missing or of another type"
+            why = f"the hostPath of {volume} is missing on the node, or has the wrong type"
             remedy = f"correct hostPath.path or hostPath.type of {volume}, or create the path on the node"
         elif event.reason != kubelet.ATTACH_FAILED:
-            code, verb, why = self.codes[0], "mount", f"the kubelet fails to mount {volume}"
+            why = f"the kubelet cannot mount {volume}"
         elif kubelet.is_multi_attach_error(event.message):
-            code, verb, why = (
+            code, why = (
                 self.codes[1],
-                "attach",
-                f"{volume} is attached to another node, and allows only one",
+                f"{volume} is attached to another node, and only one node can attach it",
             )
-            remedy = "end the Pod that uses the volume, or use a ReadWriteMany volume"
+            remedy = "stop the Pod that uses the volume, or use a ReadWriteMany volume"
             if _is_held_by_own_pod(case, event.message):
-                remedy = "wait until the job's earlier Pod is gone; if it stays, check its node"
+                remedy = "wait until the job's earlier Pod is gone, and check its node if it stays"
         else:
-            code, verb, why = self.codes[1], "attach", f"the driver fails to attach {volume}"
+            code, why = self.codes[1], f"the storage driver cannot attach {volume}"
         remedies = untested_remedy(Fix.FIX_VOLUME, remedy, kubectl_on_object("describe", stuck.ref))
-        return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, event, names_nodes=True)
+        return PodFault(code, (why,), remedies=remedies, said=event, names_nodes=True)
 
 
 def _is_held_by_own_pod(case: Case, message: str) -> bool:

@@ -6,10 +6,9 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Phrase
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.objects import Pod
-from ganger.interpreting.describing.stop_words import RESTARTED_BY_RULE, describe_stop
+from ganger.interpreting.describing.stop_words import RESTARTED_BY_RULE, describe_stop_as_cause
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
@@ -20,7 +19,9 @@ from ganger.why.case.case import Case
 from ganger.why.checks.common.first_failure import first_failure, is_member_still_down, name_first_pod
 from ganger.why.checks.common.memory_limits import out_of_memory_remedy
 from ganger.why.checks.common.pod_faults import (
+    Cause,
     PodFault,
+    describe_cause,
     describe_pod_count,
     findings_from_pod_faults,
     total_pod_count,
@@ -30,8 +31,7 @@ from ganger.why.checks.common.stop_cures import cure_for, restart_rule_cure
 from ganger.why.checks.started import is_sidecar_of
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
-_LONGEST_START_US: Final = 300 * SECOND
-_RESTARTED: Final = "it was restarted, and has not yet run longer than before the crash"
+_RESTARTED: Final = "it was restarted, but has not yet run longer than it did before the crash"
 
 _Crashes: TypeAlias = Sequence[tuple[Pod, PodFault]]
 
@@ -77,25 +77,23 @@ class CrashAtStartCheck(StartupCheck):
             spec = case.manifests_at([stuck.pod.manifest])[stuck.pod.manifest]["spec"]
             remedy: tuple[Remedy, ...] = (out_of_memory_remedy(spec, container.name, name),)
         elif hook := kubelet.find_post_start_failure(events):
-            why, quote = "was ended, since a postStart hook failed", hook
+            why, quote = "was killed because a postStart hook failed", hook
             remedy = untested_remedy(Fix.FIX_TEMPLATE, "correct the postStart hook")
         elif probe := kubelet.find_fatal_probe(events, container.name, ended):
             which, quote = probe
-            why = f"was stopped by the kubelet, since its {which} probe failed"
+            why = f"was killed because its {which} probe failed"
             remedy = untested_remedy(
                 Fix.FIX_PROBE, f"correct the {which} probe of {name}, or give it more time", logs
             )
         else:
-            why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
+            why = "keeps crashing" if ended.code < 0 else f"exited with code {ended.code}"
             remedy = untested_remedy(
                 Fix.READ_LOGS, f"read the log of {name}, and correct what it reports", logs
             )
-        ran_long = ended.began and ended.ended - ended.began > _LONGEST_START_US
-        crashed = "crashed" if ran_long else "crashed at the start"
         return PodFault(
             self.codes[is_init],
-            "failed in an init container" if is_init else crashed,
-            ((f"{name} {why}",), *([] if container.failure else [(_RESTARTED,)])),
+            (f"{name} {why}",),
+            () if container.failure else ((_RESTARTED,),),
             remedy,
             quote,
             Effect.BLOCKS if container.failure or container.restarts > 1 else Effect.WAITS,
@@ -104,10 +102,8 @@ class CrashAtStartCheck(StartupCheck):
 
 
 def _restart_of_all_fault() -> PodFault:
-    clauses = ((f"it {RESTARTED_BY_RULE}",),)
-    return PodFault(
-        Code.STARTUP_CRASHED, "got restarted", clauses, (restart_rule_cure(),), status=Effect.WAITS
-    )
+    cause = (f"a Pod {RESTARTED_BY_RULE}",)
+    return PodFault(Code.STARTUP_CRASHED, cause, remedies=(restart_rule_cure(),), status=Effect.WAITS)
 
 
 def _findings_led_by(case: Case, stop: Stop, crashes: _Crashes) -> Iterator[Finding]:
@@ -119,7 +115,7 @@ def _findings_led_by(case: Case, stop: Stop, crashes: _Crashes) -> Iterator[Find
     followers: list[tuple[Pod, PodFault]] = []
     others: list[tuple[Pod, PodFault]] = []
     for pod, fault in sorted(crashes, key=lambda each: each[0].uid != stop.pod_uid):
-        if first is not None and fault.clauses == first.clauses:
+        if first is not None and fault.key == first.key:
             alike.append((pod, fault))
         elif (lacks_member or pod.name in stopped_pods) and _may_be_caused_by_peer(case, fault):
             followers.append((pod, fault))
@@ -146,30 +142,29 @@ def _chain_of_failures_finding(case: Case, stop: Stop, alike: _Crashes, follower
     finding = next(findings_from_pod_faults(case, alike), None) or Finding(
         code=Code.STARTUP_CRASHED,
         status=Effect.WAITS,
-        summary=(),
-        clauses=(("it ", *describe_stop(stop)),),
+        summary=describe_stop_as_cause(stop),
         remedies=(cure_for(case, stop),),
     )
-    happened = "ran out of memory" if stop.detail == kubelet.OOM_KILLED else "crashed"
     count = len({pod.name for pod, _ in alike}.intersection(stop.pods)) or 1
     peers = by_count(max(len(stop.pods) - count, len(followers)), "another Pod", "other Pods")
-    summary = f"{describe_pod_count(case, count)} {happened}, and then {peers} ended"
-    cause, *details = finding.clauses
+    clauses = list(alike[0][1].clauses) if alike else []
+    if count > 1:
+        clauses.append((f"{describe_pod_count(case, count)} failed in this way",))
     is_blocked = any(fault.status is Effect.BLOCKS for _, fault in followers)
     return replace(
         finding,
         status=Effect.BLOCKS if is_blocked else finding.status,
-        summary=(summary,),
-        clauses=((*cause, ", first in ", *name_first_pod(case, stop)), *details, *_later_exits(followers)),
+        summary=(*finding.summary, " in ", *name_first_pod(case, stop), f", and then {peers} stopped"),
+        clauses=(*clauses, *_later_exits(case, followers)),
     )
 
 
-def _later_exits(followers: _Crashes) -> Iterator[Phrase]:
-    pods_by_exit: dict[Phrase, list[str]] = {}
+def _later_exits(case: Case, followers: _Crashes) -> Iterator[Phrase]:
+    pods_by_exit: dict[Cause, list[Pod]] = {}
     for pod, fault in followers:
-        pods_by_exit.setdefault(fault.clauses[0], []).append(pod.name)
-    for words, names in pods_by_exit.items():
-        yield "then ", *words, f" in {first_few(names)}"
+        pods_by_exit.setdefault(fault.cause, []).append(pod)
+    for cause, pods in pods_by_exit.items():
+        yield "afterwards, ", *describe_cause(case, cause, pods), f" in {first_few(pod.name for pod in pods)}"
 
 
 def _precedes_eviction(case: Case, stuck: StuckPod) -> bool:

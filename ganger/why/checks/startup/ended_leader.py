@@ -48,7 +48,7 @@ class EndedLeaderCheck(Check):
                     code=self.codes[1],
                     status=Effect.CLEARED,
                     topic=Topic.NOTE,
-                    summary=("not all its Pods have ended",),
+                    summary=("some of its Pods are still active",),
                     clauses=(left.clause,),
                 )
             return
@@ -59,12 +59,16 @@ class EndedLeaderCheck(Check):
             yield self._leader_ended_finding(whole, facts, leader)
 
     def _leader_ended_finding(self, whole: Case, facts: JobFacts, leader: tuple[str, Pod] | None) -> Finding:
+        summary = f"its job has already {_describe_end(bool(facts.succeeded))}"
         clauses: list[Phrase] = []
         remedies: list[Remedy] = []
         if leader is not None:
             role, pod = leader
             ref = Ref.parse(pod.subject)
-            clauses.append((ref, f" has {pod.phase.lower()}, so no worker can reach the {role}"))
+            summary = (
+                f"its {role} has already {_describe_end(pod.phase == 'Succeeded')}, so no worker can reach it"
+            )
+            clauses.append((f"the {role} was ", ref, f", whose phase is {pod.phase}"))
             remedies.append(_remedy_for_ended_leader(whole, pod))
         if (left := diagnose_ended_job_leftovers(whole)) is not None:
             clauses.append(left.clause)
@@ -75,10 +79,14 @@ class EndedLeaderCheck(Check):
         return Finding(
             code=self.codes[0],
             status=Effect.WAITS if may_be_replaced else Effect.BLOCKS,
-            summary=(f"its {leader[0] if leader else 'job'} has already ended",),
+            summary=(summary,),
             clauses=tuple(clauses),
             remedies=tuple(remedies),
         )
+
+
+def _describe_end(has_succeeded: bool) -> str:
+    return "finished" if has_succeeded else "failed"
 
 
 def _remedy_for_ended_leader(case: Case, leader: Pod) -> Remedy:
@@ -86,7 +94,7 @@ def _remedy_for_ended_leader(case: Case, leader: Pod) -> Remedy:
     stop = case.cached(first_failure) if leader.phase == "Failed" else None
     if stop is not None and stop.pod != leader.name and leader.name in stop.pods:
         return cure_for(case, stop)
-    phrase = ("read in the log of ", Ref.parse(leader.subject), " why it ended without its workers")
+    phrase = ("read the log of ", Ref.parse(leader.subject), " to see why it exited without its workers")
     logs = kubectl("logs", leader.name, namespace=leader.namespace)
     return Remedy(kind=Fix.READ_LOGS, phrase=phrase, commands=(logs,))
 

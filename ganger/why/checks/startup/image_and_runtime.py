@@ -14,25 +14,25 @@ from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describ
 
 _START_ERRORS: Final = {
     "devices": (
-        "the node cannot give it its devices",
+        "the node cannot provide the devices for {container}",
         untested_remedy(Fix.REPAIR_NODE, "repair the driver and the container toolkit of the node"),
     ),
     "command": (
-        "its command is not in the image",
+        "the command of {container} is not in its image",
         untested_remedy(
             Fix.FIX_TEMPLATE, "correct the command of the container, or use an image that has it"
         ),
     ),
 }
 _OTHER_START_ERROR: Final = (
-    "",
+    "the container runtime cannot start {container}",
     untested_remedy(Fix.FIX_TEMPLATE, "check the command, the mounts and the hooks of the container"),
 )
 _PULL_ERRORS: Final = {
-    "disk": ("the disk of the node is full", "free or enlarge the disk for images, or use a smaller image"),
-    "access": ("the registry refuses access", "check the name of the image and the imagePullSecrets"),
-    "rate": ("the rate of pulls is limited", "log in to the registry, or use a mirror"),
-    "platform": ("it is not built for the platform of the node", "build the image for this platform"),
+    "disk": ("the node's disk is full", "free or enlarge the disk for images, or use a smaller image"),
+    "access": ("the registry denies access", "check the name of the image and the imagePullSecrets"),
+    "rate": ("pulls are being rate-limited", "log in to the registry, or use a mirror"),
+    "platform": ("it is not built for the node's platform", "build the image for this platform"),
     "name": ("the registry does not have it", "correct the name or the tag of the image, or push it"),
     "network": (
         "the node cannot reach the registry",
@@ -59,12 +59,11 @@ class RuntimeFailureCheck(StartupCheck):
             reason = ended.reason if ended else container.waits
             message = (ended.message if ended else "") or container.message
             cause = kubelet.classify_start_error(message)
-            detail, remedies = _START_ERRORS[cause] if cause else _OTHER_START_ERROR
-            why = f"the runtime cannot start {describe_container(container)} ({reason})"
+            why, remedies = _START_ERRORS[cause] if cause else _OTHER_START_ERROR
             return PodFault(
                 self.codes[1],
-                "cannot start a container",
-                tuple((each,) for each in (why, detail) if each),
+                (why.format(container=describe_container(container)),),
+                ((f"the kubelet reported {reason}",),),
                 remedies,
                 stuck.quote_kubelet(reason, message),
                 names_nodes=True,
@@ -74,28 +73,28 @@ class RuntimeFailureCheck(StartupCheck):
             return None
         if event.reason == kubelet.DEVICES_FAILED and waits_for_compute_domain(event):
             daemon_state, step = diagnose_domain_daemon(case, stuck.pod)
-            clauses = (("its ComputeDomain is not ready",), (daemon_state,))
-            return PodFault(self.codes[0], "cannot get a sandbox", clauses, (step,), event, names_nodes=True)
+            why = "its ComputeDomain is not ready"
+            return PodFault(self.codes[0], (why,), ((daemon_state,),), (step,), event, names_nodes=True)
         if handler := kubelet.parse_missing_runtime_handler(event.message):
-            why = f"the container runtime has no handler {handler}"
+            why = f"the node's container runtime has no handler {handler}"
             remedy = "install the handler on the node, or change runtimeClassName"
         elif event.reason == kubelet.DEVICES_FAILED:
-            why, remedy = "the claimed devices cannot be prepared", "check the DRA driver on the node"
+            why, remedy = "the kubelet cannot prepare the claimed devices", "check the DRA driver on the node"
         elif kubelet.lacks_sandbox_image(event.message):
             why = "the container runtime cannot pull its sandbox image (pause)"
             remedy = "let the node reach that image, or change it in the configuration of the runtime"
         elif kubelet.is_network_event(event):
             why, remedy = (
-                "the network of the Pod cannot be set up",
+                "the node cannot set up the Pod network",
                 "check the CNI plugin and its free addresses",
             )
         else:
             why, remedy = (
-                "the container runtime fails to create it",
+                "the container runtime cannot create the Pod sandbox",
                 "check the container runtime of the node",
             )
         remedies = untested_remedy(Fix.REPAIR_NODE, remedy, kubectl_on_object("describe", stuck.ref))
-        return PodFault(self.codes[0], "cannot get a sandbox", ((why,),), remedies, event, names_nodes=True)
+        return PodFault(self.codes[0], (why,), remedies=remedies, said=event, names_nodes=True)
 
 
 class ImageNotPulledCheck(StartupCheck):
@@ -115,28 +114,27 @@ class ImageNotPulledCheck(StartupCheck):
         )
         if container is None:
             return None
-        quote, detail, cause = stuck.quote_kubelet(container.waits, container.message), "", None
+        quote, cause = stuck.quote_kubelet(container.waits, container.message), None
+        image = f"image {container.image}"
         if container.waits == kubelet.INVALID_IMAGE:
-            code, why, remedy = self.codes[1], "is not a valid name", "correct the name of the image"
+            code, why = self.codes[1], f"{container.image} is not a valid image name"
+            remedy = "correct the name of the image"
         elif container.waits == kubelet.NEVER_PULL:
-            code, why = self.codes[2], "is not on the node"
-            detail, remedy = (
-                "its imagePullPolicy is Never",
-                "set imagePullPolicy to IfNotPresent, or load the image",
-            )
+            code, why = self.codes[2], f"{image} is not on the node, and imagePullPolicy is Never"
+            remedy = "set imagePullPolicy to IfNotPresent, or load the image"
         else:
-            code, why = self.codes[0], "cannot be pulled"
+            code, why = self.codes[0], f"{image} cannot be pulled"
             quote = (
                 kubelet.find_failed_pull_event(case.kube_events_about(stuck.pod.uid), container.image)
                 or quote
             )
             cause = kubelet.classify_pull_error(quote.message.replace(container.image, "")) if quote else None
             detail, remedy = _PULL_ERRORS[cause] if cause else _OTHER_PULL_ERROR
-        clauses = (f"image {container.image} of {describe_container(container)} {why}", detail)
+            why += f" because {detail}" if detail else ""
         fault = PodFault(
             code,
-            "cannot get an image",
-            tuple((each,) for each in clauses if each),
+            (why,),
+            ((f"{describe_container(container)} uses this image",),),
             untested_remedy(Fix.FIX_IMAGE, remedy),
             quote,
             names_nodes=cause == "disk",
@@ -147,7 +145,10 @@ class ImageNotPulledCheck(StartupCheck):
             return fault
         secrets = join_first_few((Ref("Secret", stuck.pod.namespace, name),) for name in names)
         return fault._replace(
-            clauses=(*fault.clauses, ("the kubelet did not get ", *secrets, " of its imagePullSecrets")),
+            clauses=(
+                ("the kubelet could not retrieve ", *secrets, ", which imagePullSecrets names"),
+                *fault.clauses,
+            ),
             remedies=(
                 Remedy(kind=Fix.CREATE, phrase=("create ", *secrets, ", or correct imagePullSecrets")),
             ),

@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from ganger.interpreting.describing.stop_words import describe_detail
+from ganger.domain.kube.phrase import Phrase
+from ganger.interpreting.describing.stop_words import describe_kubelet_eviction
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl, kubectl_delete
 from ganger.interpreting.findings.remedy_kinds import Fix
@@ -11,26 +12,26 @@ from ganger.interpreting.workloads.reporters import kubelet
 from ganger.interpreting.workloads.reporters.disruptions import parse_pod_reason
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready, kubelet_reported_fault
-from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.common.pod_faults import OfNodes, OfPods, PodFault, untested_remedy
 from ganger.why.checks.common.stop_cures import pod_limit_cure, reboot_cure
 from ganger.why.checks.started import runs_on_lost_node
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod
 
 _DEVICES: Final = (
-    "it could not give the Pod its devices",
+    "the node could not provide the requested devices",
     "check the devices and the device plugin of the node",
 )
 _NUMA: Final = (
-    "its CPU and topology policies cannot be met with what is free",
+    "the node's free resources do not satisfy its CPU and topology policies",
     "request whole cores and devices that fit one NUMA node, or loosen the kubelet's policy",
 )
 _REJECTIONS: Final = {
     "UnexpectedAdmissionError": _DEVICES,
     "TopologyAffinityError": _NUMA,
     "SMTAlignmentError": _NUMA,
-    "NodeAffinity": ("the labels of the node do not match the Pod", "correct the labels of the node"),
-    "NodePorts": ("a host port is taken", "free the host port"),
-    "Evicted": ("the node is short of memory, disk or process IDs", "relieve the node"),
+    "NodeAffinity": ("the node does not have the required labels", "correct the labels of the node"),
+    "NodePorts": ("a host port is already in use", "free the host port"),
+    "Evicted": ("the node is low on memory, disk or process IDs", "reduce the load on the node"),
 }
 
 
@@ -47,16 +48,17 @@ class RejectedByKubeletCheck(StartupCheck):
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if not kubelet.is_pod_rejected(stuck.status):
             return self._eviction_fault(stuck) if _was_evicted(case, stuck) else None
-        reason = stuck.status.get("reason") or "no reason"
+        reason = stuck.status.get("reason") or ""
         meaning, remedy = _REJECTIONS.get(reason, ("", "check the kubelet of the node"))
         if resource := kubelet.parse_exhausted_resource(reason):
             meaning = f"the node had too little {resource} left"
             remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)
+        clauses: list[Phrase] = []
         then = "" if stuck.is_replaced else ", then run the Pods again"
         remedies = untested_remedy(Fix.REPAIR_NODE, remedy + then, kubectl("describe", "node", node))
         if sysctl := kubelet.parse_forbidden_sysctl(message):
-            meaning = f"it does not allow the sysctl {sysctl}"
+            meaning = f"the node does not allow the sysctl {sysctl}"
             remedies = (
                 *untested_remedy(
                     Fix.FIX_TEMPLATE, f"submit it again without {sysctl} in securityContext.sysctls"
@@ -64,32 +66,35 @@ class RejectedByKubeletCheck(StartupCheck):
                 *untested_remedy(Fix.REPAIR_NODE, f"add {sysctl} to allowedUnsafeSysctls of the kubelet"),
             )
         elif resource and _template_sets_node_name(case, node):
-            meaning += ", and nodeName in the template bypasses the scheduler"
+            meaning = f"the node in its nodeName had too little {resource} left"
+            clauses.append(("nodeName in the template bypasses the scheduler",))
             change = f"submit it again without nodeName, or with a lower request for {resource}"
             remedies = untested_remedy(Fix.FIX_TEMPLATE, change)
-        reported = (f"the kubelet reported {reason}", f": {meaning}" if meaning else "")
+        if meaning and reason:
+            clauses.append((f"the kubelet reported {reason}",))
+        if stuck.is_replaced:
+            clauses.append(("a replacement Pod has already been bound",))
+        why = f"with the reason {reason}" if reason else "without a reason"
         return PodFault(
             self.codes[0],
-            "got rejected by the kubelet",
-            (reported, ("a new Pod is bound as its replacement",)) if stuck.is_replaced else (reported,),
+            OfPods("was", "were", f"rejected by the kubelet {f'because {meaning}' if meaning else why}"),
+            tuple(clauses),
             remedies,
-            stuck.quote_kubelet(reason, message),
+            stuck.quote_kubelet(reason or "no reason", message),
             names_nodes=True,
             names_pods=True,
         )
 
     def _eviction_fault(self, stuck: StuckPod) -> PodFault:
-        why = "the kubelet evicted it, for a limit of the Pod or a shortage on the node"
         remedy = untested_remedy(
             Fix.FIX_TEMPLATE, "request more of the resource that the kubelet names, or use less of it"
         )
         said = stuck.quote_kubelet(stuck.status["reason"], stuck.status.get("message") or "")
-        if said and (sign := parse_pod_reason(said)) and sign.detail in POD_LIMITS:
-            why = f"it exceeded {describe_detail(sign)}"
+        sign = parse_pod_reason(said) if said else None
+        if sign and sign.detail in POD_LIMITS:
             remedy = (pod_limit_cure(sign),)
-        return PodFault(
-            self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True, names_pods=True
-        )
+        cause = OfPods("was", "were", describe_kubelet_eviction(sign) if sign else "evicted by the kubelet")
+        return PodFault(self.codes[1], cause, remedies=remedy, said=said, names_nodes=True, names_pods=True)
 
 
 def _was_evicted(case: Case, stuck: StuckPod) -> bool:
@@ -128,38 +133,34 @@ class LostNodeCheck(StartupCheck):
             why = "its containers were gone when the container runtime started again"
             return PodFault(
                 self.codes[2],
-                "ran on a node that rebooted",
+                OfNodes("rebooted", "rebooted", "while the job was running"),
                 ((why,),),
                 (reboot_cure(node),),
-                names_nodes=True,
             )
         was_running = runs_on_lost_node(case, stuck.pod)
         if not was_running and (stuck.pod.phase not in ("Pending", "Unknown") or not state.node_records):
             return None
-        happens = "ran" if was_running else "cannot start"
         delete = kubectl_delete(stuck.ref)
         if node not in state.node_records:
-            why = "the node is not among the Nodes of the cluster"
+            gone = OfNodes("is", "are", "no longer in the cluster")
+            why = (
+                "the phase Running is out of date"
+                if was_running
+                else "a bound Pod never moves to another node"
+            )
             remedy = untested_remedy(
                 Fix.DELETE, "delete these Pods, so that new ones get other nodes", delete
             )
-            return PodFault(
-                self.codes[1], f"{happens} on a node that is gone", ((why,),), remedy, names_nodes=True
-            )
+            return PodFault(self.codes[1], gone, ((why,),), remedy)
         if not was_running and is_node_ready(case, node):
             return None
         fault, quote = kubelet_reported_fault(case, node) or ("", None)
-        why = f"the node {fault}" if fault else "the kubelet of the node is not ready, or does not answer"
+        state_of_node = "not ready"
+        why = f"the node {fault}" if fault else "the kubelet is not ready, or is not responding"
         if was_running:
-            why, quote = "the kubelet of the node does not answer, so the phase Running is out of date", None
+            state_of_node = "unreachable"
+            why, quote = "the kubelet is not responding, so the phase Running is out of date", None
         remedy = untested_remedy(
             Fix.REPAIR_NODE, "repair the node, or delete these Pods", kubectl("describe", "node", node)
         )
-        return PodFault(
-            self.codes[0],
-            f"{happens} on a node that is {'now unreachable' if was_running else 'not ready'}",
-            ((why,),),
-            remedy,
-            quote,
-            names_nodes=True,
-        )
+        return PodFault(self.codes[0], OfNodes("is", "are", state_of_node), ((why,),), remedy, quote)

@@ -40,11 +40,11 @@ class RunningPodsCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if unready := _unready_pods(case):
-            yield _note(self.codes[0], _describe_unready_pods(case, unready))
+            yield _unready_pods_note(self.codes[0], case, unready)
         restarts = list(_restarts(case))
         stopped = {uid for stop in case.stops.stops for uid in stop.uids} if restarts else ()
         if unexplained := [each for each in restarts if each.pod.uid not in stopped]:
-            yield _note(self.codes[1], _describe_restarts(unexplained))
+            yield _restarts_note(self.codes[1], unexplained)
 
 
 def has_current_complaints(case: Case) -> bool:
@@ -54,13 +54,13 @@ def has_current_complaints(case: Case) -> bool:
     return is_recent or bool(_unready_pods(case) or warnings_after_start(case))
 
 
-def _note(code: str, summary: Phrase) -> Finding:
+def _note(code: str, summary: Phrase, further: str) -> Finding:
     return Finding(
         code=code,
         status=Effect.CLEARED,
         topic=Topic.NOTE,
         summary=summary,
-        clauses=(),
+        clauses=((further,),) if further else (),
     )
 
 
@@ -75,7 +75,7 @@ def _is_unready(case: Case, pod: Pod) -> bool:
     return stored_trouble_status(case.state, pod) is not None
 
 
-def _describe_unready_pods(case: Case, pods: Sequence[Pod]) -> Phrase:
+def _unready_pods_note(code: str, case: Case, pods: Sequence[Pod]) -> Finding:
     names = join_first_few((Ref.parse(pod.subject),) for pod in pods)
     since = [time for pod in pods if (time := unready_since(case.state, pod))]
     lasted = case.now - min(since, default=case.now)
@@ -85,7 +85,8 @@ def _describe_unready_pods(case: Case, pods: Sequence[Pod]) -> Phrase:
         state = by_count(len(pods), " has not been ready for ", " have not been ready for up to ")
         state += format_duration(lasted)
     waiting = next((each for pod in pods for each in failing_containers(case, pod) if each.waits), None)
-    return *names, state, "" if waiting is None else f": container {waiting.name} is in {waiting.waits}"
+    further = "" if waiting is None else f"container {waiting.name} is in {waiting.waits}"
+    return _note(code, (*names, state), further)
 
 
 def _restarts(case: Case) -> Iterator[_Restarts]:
@@ -95,15 +96,15 @@ def _restarts(case: Case) -> Iterator[_Restarts]:
             yield _Restarts(pod, max(restarted, key=lambda each: each.restarts))
 
 
-def _describe_restarts(restarts: Sequence[_Restarts]) -> Phrase:
+def _restarts_note(code: str, restarts: Sequence[_Restarts]) -> Finding:
     pod, container = max(restarts, key=lambda each: each.container.restarts)
     often = "once" if container.restarts == 1 else f"{container.restarts} times"
     last, others = container.before, len(restarts) - 1
-    ending = "" if last is None else f", last after exit code {last.code}"
-    return (
+    ending = "" if last is None else f", most recently after exit code {last.code}"
+    summary = (
         f"container {container.name} of ",
         Ref.parse(pod.subject),
         f" has restarted {often}{ending}",
         f" ({last.reason})" if last and last.reason else "",
-        f"; {count_noun(others, 'other Pod')} had restarts, too" if others else "",
     )
+    return _note(code, summary, f"{count_noun(others, 'other Pod')} had restarts, too" if others else "")

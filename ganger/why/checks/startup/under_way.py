@@ -15,14 +15,6 @@ from ganger.why.checks.startup.image_and_runtime import ImageNotPulledCheck, Run
 from ganger.why.checks.startup.node_faults import LostNodeCheck
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
-_AWAITED: Final = {
-    "startup.noWord": "the kubelet",
-    "startup.sidecarNotStarted": "a sidecar",
-    "startup.pulling": "an image",
-    "startup.inHook": "a postStart hook",
-    "startup.creating": "containers to be created",
-}
-
 
 class InitContainerRunningCheck(StartupCheck):
     """An init container, other than a sidecar, is still running."""
@@ -38,9 +30,9 @@ class InitContainerRunningCheck(StartupCheck):
         logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
         return PodFault(
             self.codes[0],
-            "cannot start before an init container ends",
-            ((f"{name} still runs", ", after a restart" if container.restarts else ""),),
-            untested_remedy(Fix.READ_LOGS, f"read in the log of {name} what it waits for", logs),
+            (f"{name} is still running", " after a restart" if container.restarts else ""),
+            (),
+            untested_remedy(Fix.READ_LOGS, f"read the log of {name} to see what it is waiting for", logs),
             status=Effect.WAITS,
             since=container.began,
         )
@@ -73,7 +65,14 @@ class StartupInProgressCheck(StartupCheck):
       `pods/status`.
     """
 
-    codes = (*_AWAITED, "startup.noStatus")
+    codes = (
+        "startup.noWord",
+        "startup.sidecarNotStarted",
+        "startup.pulling",
+        "startup.inHook",
+        "startup.creating",
+        "startup.noStatus",
+    )
 
     def applies(self, case: Case) -> bool:
         """Return True once enough Pods are bound; False on a simulated copy, which has no kubelet."""
@@ -85,54 +84,44 @@ class StartupInProgressCheck(StartupCheck):
             return None
         starting = (each for each in stuck.container_reports if each.is_init and each.is_running)
         if sidecar := next((each for each in starting if not each.has_passed_probe), None):
-            why = f"sidecar {sidecar.name} has not passed its startup probe"
+            why = f"sidecar {sidecar.name} has not passed its startup probe yet"
             said = kubelet.find_startup_probe_failure(events)
             return _still_starting_fault("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
         if pull := kubelet.find_ongoing_pull_event(events):
             return _still_starting_fault(
-                "startup.pulling", stuck, "the kubelet is pulling an image", pull.since, pull
+                "startup.pulling", stuck, "the kubelet is still pulling an image", pull.since, pull
             )
         hooked = next((each for each in stuck.container_reports if each.has_hook), None)
         if hooked and (start := kubelet.find_last_started_event(events)):
-            why = f"the postStart hook of {describe_container(hooked)} has not ended"
+            why = f"the postStart hook of {describe_container(hooked)} has not finished yet"
             return _still_starting_fault("startup.inHook", stuck, why, start.last, None)
         if pod.started_us is not None or stuck.status:
-            why = "the kubelet is creating the containers, or pulling their images"
-            why += f"; {describe_container(hooked)} also has a postStart hook" if hooked else ""
-            return _still_starting_fault(
-                "startup.creating", stuck, why, pod.started_us or 0, next(iter(events), None)
-            )
+            why = "the kubelet is still creating the containers or pulling their images"
+            last = next(iter(events), None)
+            fault = _still_starting_fault("startup.creating", stuck, why, pod.started_us or 0, last)
+            if hooked is None:
+                return fault
+            return fault._replace(clauses=((f"{describe_container(hooked)} also has a postStart hook",),))
         if _source_lacks_pod_status(case, stuck):
-            why = "bound; cannot tell whether it runs, since the source has no status from the kubelet"
-            return PodFault(
-                "startup.noStatus", "may not run", ((why,),), status=Effect.UNKNOWN, names_nodes=True
-            )
+            why = "ganger cannot tell whether it is running because the source has no status from the kubelet"
+            return PodFault("startup.noStatus", (why,), status=Effect.UNKNOWN, names_nodes=True)
         bound = (
             pod.created_us
             if pod.condition is None or is_snapshot_without_history(case.state)
             else pod.condition.since
         )
         return _still_starting_fault(
-            "startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None
+            "startup.noWord", stuck, "the kubelet has not reported a Pod status yet", bound, None
         )
 
 
 def _still_starting_fault(code: str, stuck: StuckPod, why: str, since: int, quote: Quoted | None) -> PodFault:
     remedy = untested_remedy(
         Fix.WAIT,
-        "wait; if it takes too long, read the Events of the Pod",
+        "wait, and read the Pod's Events if it takes too long",
         kubectl_on_object("describe", stuck.ref),
     )
-    return PodFault(
-        code,
-        f"must wait for {_AWAITED[code]}",
-        ((why,),),
-        remedy,
-        quote,
-        Effect.WAITS,
-        names_nodes=True,
-        since=since,
-    )
+    return PodFault(code, (why,), (), remedy, quote, Effect.WAITS, names_nodes=True, since=since)
 
 
 def _source_lacks_pod_status(case: Case, stuck: StuckPod) -> bool:
