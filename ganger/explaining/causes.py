@@ -317,7 +317,9 @@ def _explain_unfit_group(
         return misfit
     first, *more = misfit.clauses
     count = _describe_fit_count(last, names_without_namespace(shape.pods)[0])
-    is_about_all = not last.scheduled and last.text != NEEDED_MEMBER and len(shape.pods) == last.created
+    pending = state.members_of(last.group.partition("/")[2]).pending
+    are_alike = len({state.pods[key].spec.shape for key in pending}) < 2
+    is_about_all = are_alike and not last.scheduled and last.text != NEEDED_MEMBER
     return misfit._replace(reasons=(first, *more, *([] if is_about_all else [count])), on_nodes=())
 
 

@@ -30,7 +30,7 @@ from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.trial.trial import Trial
 
-NO_SHARED_GPU: Final = "no GPU, shared or free, has enough left for it"
+NO_SHARED_GPU: Final = "needs a free GPU because no shared one has enough left"
 
 
 def resolve_topology_aliases(trial: Trial, group: Group) -> bool:

@@ -148,7 +148,7 @@ def no_scale_up_finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
         refusal=Refusal.BY_NODES,
         status=Effect.BLOCKS,
-        summary=(f"{who} {'adds no node' if said else 'cannot help'} because {obstacle.why}",),
+        summary=(f"{who} {'does not add a node' if said else 'cannot help'} because {obstacle.why}",),
         clauses=tuple(clauses),
         said=said,
         remedies=(
@@ -160,12 +160,14 @@ def no_scale_up_finding(
     if is_unexplained:
         return replace(
             found,
-            summary=(f"{who} adds no node, and its message gives no reason",),
+            summary=(f"{who} does not add a node, and its message gives no reason",),
             remedies=(read_program_log_remedy(case, autoscaler_component(who)),),
             allows_manual_nodes=True,
         )
     if is_unknown:
-        return replace(found, summary=(f"{who} adds no node, for a reason that only its message explains",))
+        return replace(
+            found, summary=(f"{who} does not add a node, for a reason that only its message explains",)
+        )
     if obstacle.is_certain:
         return found
     return replace(found, summary=(f"it needs new nodes, but {obstacle.why}",), is_unmodelled=True)
@@ -190,7 +192,7 @@ def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Findin
     found = Finding(
         code=Code.SCHEDULING_NODE_COMING,
         status=Effect.WAITS,
-        summary=(f"{pods} must wait for {new_nodes} from {first.autoscaler}",),
+        summary=(f"{pods} must wait for {new_nodes}",),
         clauses=((_describe_coming_nodes(coming),),),
         said=first.said if first.said.message else None,
         remedies=untested_remedy(

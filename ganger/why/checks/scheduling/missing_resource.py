@@ -164,7 +164,7 @@ class MissingResourceCheck(Check):
     ) -> _ResourceFault:
         """Diagnose nodes with capacity 0: a plugin fault if labels indicate devices, else no devices."""
         none = f"no {'eligible ' if is_offered else ''}node has {resource}"
-        zero = f"its capacity is 0 on {first_few(nodes)}"
+        zero = f"the capacity is 0 on {first_few(nodes)}"
         labelled = [
             node for node in nodes if _labels_indicate_devices(case.state.nodes.facts(node).labels, resource)
         ]

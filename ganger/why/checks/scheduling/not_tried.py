@@ -16,6 +16,7 @@ from ganger.explaining.misfits.devices import missing_claim_obstacles
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.describing.next_try import (
     describe_min_count_shortfall,
+    describe_minimum_and_count,
     describe_next_attempt,
     describe_tasks_below_minimum,
     describe_uncounted_pods,
@@ -259,7 +260,9 @@ def _missing_group_finding(unit: SchedulingUnit, stands: str) -> Finding:
 def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group, cause: RootCause) -> Finding:
     """Name the group that lacks members, and then what its root lacks by that."""
     root = case.state.group_of(cause.path[0])
-    above = [describe_too_few_members(case, root)] if root and root is not group else []
+    above: list[Phrase] = []
+    if root is not None and root is not group:
+        above.append((Ref.parse(root.subject), f" {describe_minimum_and_count(case.state, root)}"))
     finding = _not_tried_finding(
         unit, Code.SCHEDULING_MINIMUM, describe_too_few_members(case, group), *cause.details, *above
     )
