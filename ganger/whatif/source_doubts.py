@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import astuple, replace
 
+from ganger.advising.scheduler_verdicts import gang_system_adapter
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, Kind
 from ganger.domain.state.state import State
 from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
@@ -24,11 +25,13 @@ from ganger.interpreting.workloads.read_scope import (
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.interpreting.workloads.validation.manifest_faults import raise_if_invalid
 from ganger.interpreting.workloads.validation.served_apis import find_unserved_uses
+from ganger.whatif.applied_gangs import is_third_party_pod_group
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import Cluster
 
 _UNKNOWN_SCOPE: Final = (
-    "an earlier release has redacted which parts of the cluster were not read: export the log again"
+    "an earlier release redacted which parts of the cluster were read, so export the log again"
 )
 
 
@@ -57,14 +60,14 @@ def check_cluster_serves(
 
 
 def find_unserved_objects(
-    state: State,
+    cluster: Cluster,
     outcomes: Sequence[RequestOutcome],
     dry_run: DryRun,
     skipped: Sequence[Mapping[str, Any]],
 ) -> dict[str, str]:
     """Return each applied object that the cluster may not serve, with the rest of a sentence about it.
 
-    A custom resource counts as served if its CRD is in `skipped`.
+    A custom resource counts as served if its CRD is in `skipped`, or if `cluster` has one of its kind.
     """
     unserved = {}
     for outcome in outcomes:
@@ -73,9 +76,11 @@ def find_unserved_objects(
             unserved[subject] = outcome.doubt
         elif outcome.object is not None and _is_custom_resource(outcome.kind):
             is_served = subject in dry_run.accepted or find_crd(outcome.object, skipped)
-            if not is_served and may_lack_crd(state, outcome.kind):
+            if is_served or not may_lack_crd(cluster.state, outcome.kind):
+                continue
+            if not (is_third_party_pod_group(outcome.object) and _has_gang_of_kind(cluster, outcome.kind)):
                 unlisted = f"the cluster did not list {outcome.kind.resource}"
-                unserved[subject] = f"is of a kind that may not be installed: {unlisted}"
+                unserved[subject] = f"is of a kind that may not be installed ({unlisted})"
     return unserved
 
 
@@ -92,14 +97,19 @@ def with_source_doubt(job: SubmittedJob, state: State, unserved: Mapping[str, st
         doubt = f"it fits, but it {unserved[job.subject]}"
     elif job.starts and unserved:
         other = next(iter(unserved))
-        doubt = f"it fits, but {other} {unserved[other]}"
+        doubt = f"it fits, but {other.replace('/', ' ', 1)} {unserved[other]}"
     elif job.starts is not None and _may_depend_on_real_names(job, state):
-        doubt = (
-            f"the log is redacted: use its pseudonyms for the namespace {job.namespace} and for other names"
-        )
+        doubt = f"the log is redacted, so use its pseudonyms for namespace {job.namespace} and other names"
     else:
         return job
     return replace(job, starts=None, not_judged=doubt)
+
+
+def _has_gang_of_kind(cluster: Cluster, kind: Kind) -> bool:
+    """Whether a gang was read from an object of `kind`. Such objects are not among the read objects."""
+    groups = (*cluster.state.groups.values(), *cluster.state.composites.values())
+    adapters = (gang_system_adapter(cluster, group) for group in groups)
+    return any(each is not None and (kind.group, kind.name) in each.kinds for each in adapters)
 
 
 def _is_custom_resource(kind: Kind) -> bool:

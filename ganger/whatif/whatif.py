@@ -201,7 +201,7 @@ def whatif(
         dry_run,
         doubts_by_namespace(changed.state, outcomes),
     )
-    unserved = find_unserved_objects(without.state, outcomes, dry_run, skipped)
+    unserved = find_unserved_objects(without.cluster, outcomes, dry_run, skipped)
     jobs = [with_source_doubt(job, without.state, unserved) for job in jobs]
     remedied = add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)
     warned = refusals.add_to_undecided(remedied, submissions, dry_run)
@@ -273,7 +273,8 @@ def _replaced_change_sentences(outcomes: Iterable[RequestOutcome], edits: Mappin
     for outcome in outcomes:
         subject = f"{outcome.kind.name}/{outcome.key}"
         if subject in edits and outcome.object is not None and outcome.change != "unchanged":
-            yield f"The log edits or deletes {subject} at {rfc3339(edits[subject])}, which ends its change"
+            when = rfc3339(edits[subject])
+            yield f"The log edits or deletes {subject} at {when}, which overrides the simulated change"
 
 
 def _has_uncertain_victims(differences: Iterable[OutcomeDifference], forks: Sequence[Fork]) -> bool:
