@@ -51,9 +51,12 @@ def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[t
     example = _Example(cluster, state, advice)
     try:
         if not example.reproduces(example.optional):
-            return (), "no manifests: the difference depends on what manifests cannot say, such as a deletion"
+            return (
+                (),
+                "none, because manifests cannot express the cause, such as a deletion",
+            )
     except Refused as error:
-        return (), f"no manifests: ganger does not admit the objects: {error}"
+        return (), f"none, because ganger rejects the objects: {error}"
     needed = drop_unneeded(
         example.optional, lambda kept: not example.is_over_budget and example.reproduces(kept)
     )

@@ -58,7 +58,7 @@ class DaskExecutor(Executor):
             yield self
         except KilledWorker as error:
             raise CannotPlan(
-                f"{error.allowed_failures + 1} Dask workers died in one run, perhaps for its memory: "
+                f"{error.allowed_failures + 1} Dask workers died in one run, perhaps for lack of memory: "
                 f"see the log of {error.last_worker.address}"
             ) from error
         except (CancelledError, OSError) as error:

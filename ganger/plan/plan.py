@@ -44,7 +44,7 @@ from ganger.plan.verdict import (
 )
 from ganger.plan.waits import GroupWaits, PodWaitTracker, WaitSeconds, summarize_waits, waits_by_group
 
-_NEVER_MODELLED: Final = ("people who submit less when the cluster is full", "autoscalers", "failures")
+NEVER_MODELLED: Final = ("people who submit less when the cluster is full", "autoscalers", "failures")
 
 
 class RunName(NamedTuple):
@@ -240,7 +240,7 @@ class CapacityPlanner:
             runs=tuple(sorted(runs, key=lambda run: self._run_sort_key(run_name_of(run)))),
             enough=tuple(self._enough),
             left_out=load.left_out,
-            not_modelled=(*_NEVER_MODELLED, *load.limits, *self._limits),
+            not_modelled=(*NEVER_MODELLED, *load.limits, *self._limits),
             complete=complete,
             already_running=sum(job.is_already_running for job in load.jobs),
         )
@@ -332,7 +332,7 @@ class CapacityPlanner:
                 self._progress(self._done, total)
         except BrokenExecutor as error:
             raise CannotPlan(
-                "a process was killed in a run, perhaps for its memory: try fewer --workers"
+                "a process was killed in a run, perhaps for lack of memory: try fewer --workers"
             ) from error
 
     def _run_sort_key(self, name: RunName) -> tuple[int, ...]:

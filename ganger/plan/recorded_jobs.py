@@ -38,7 +38,7 @@ SEEN_LATE: Final = 5 * SECOND
 """The delay after its creationTimestamp (whole seconds) from which an object counts as found late."""
 CLAIM_DEVICES: Final = "claim devices"
 INCOMPLETE: Final = "never had all their Pods, or kept their gates"
-TOO_LARGE: Final = f"asked for more than {MAX_PODS:,} Pods that were not recorded"
+TOO_LARGE: Final = f"requested more than {MAX_PODS:,} Pods that were not recorded"
 """Reasons why jobs are left out of a load."""
 _DEFAULT_RUN_TIME_S: Final = 3600
 _RETRY_DELAY_US: Final = 15 * 60 * SECOND

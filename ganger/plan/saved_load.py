@@ -60,7 +60,7 @@ def read_load_from_source(source: ObservationSource, name: str, declarations: Se
         declarations=declarations,
     )
     if history.begin == LATEST:
-        raise CannotPlan(f"{name} has no Job or Pod that has ended, so it does not tell how long jobs run")
+        raise CannotPlan(f"{name} has no Job or Pod that has finished, so it does not show how long jobs run")
     reading = LoadBuilder(cluster, State(), None)
     for position in range(1, cluster.position + 1):
         reading.apply_event(cluster.event(position))

@@ -74,7 +74,9 @@ def reasons_to_doubt_node_count(
     if load.with_fractions:
         jobs = count_noun(load.with_fractions, "job")
         doubts.append(
-            GoalDoubt("leftOut", f"The runs leave out the GPUs of {jobs}: GPU fractions are not simulated.")
+            GoalDoubt(
+                "leftOut", f"The runs leave out the GPUs of {jobs}, because GPU fractions are not simulated."
+            )
         )
     if far := next(filter(None, (describe_simulation_mismatch(goal, each) for each in unchanged)), None):
         doubts.append(
@@ -85,8 +87,8 @@ def reasons_to_doubt_node_count(
         doubts.append(
             GoalDoubt(
                 "stillWaiting",
-                f"The record ends during the wait of {jobs}. A run only guesses when the jobs in the way "
-                "end. Record for longer, or give an earlier --until.",
+                f"The record ends during the wait of {jobs}. A run can only guess when the jobs in the way "
+                "finish. Record for longer, or give an earlier --until.",
             )
         )
     return tuple(doubts)

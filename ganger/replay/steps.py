@@ -31,12 +31,12 @@ from ganger.store.log import EventLog
 Comparison: TypeAlias = Literal["same", "skipped", "differs"]
 
 MODEL_NOTE: Final = (
-    "Another scheduler runs this cluster. The effects are those on ganger's model of its queue."
+    "Another scheduler runs this cluster. The effects shown are on ganger's model of its queue."
 )
 
 _REMARKS: Final[dict[Comparison, str]] = {
     "differs": "differs",
-    "skipped": "not decided again",
+    "skipped": "not repeated",
     "same": "same",
 }
 """The words for each Comparison. Of several decisions in a batch, the first in this order counts."""

@@ -30,7 +30,7 @@ MAX_PROJECTION_COST: Final = 10_000
 """Events to fold and Pods to load, together."""
 
 NOT_COUNTED_NOTE: Final = (
-    "GPU cards are not counted, since that takes long here. Claims, fractions and jobs without Pods are "
+    "GPU cards are not counted, because that is slow here. Claims, fractions and jobs without Pods are "
     "missing. Add --gpus, or gpus=true in the API, to count them."
 )
 

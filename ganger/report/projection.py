@@ -53,9 +53,7 @@ _BLOCKS_AT_ONCE: Final = 100
 _ROWS_PER_EVENT: Final = 10
 """So many rows of the cache are read in the time in which one event is folded."""
 
-DELETED_JOBS_NOTE: Final = (
-    "Only what the cluster still has is counted: deleted jobs and deleted Pods are missing."
-)
+DELETED_JOBS_NOTE: Final = "Deleted jobs and Pods are not counted, because the cluster no longer has them."
 
 _CHARTS_IN_MEMORY: Final = 8
 

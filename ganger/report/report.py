@@ -39,13 +39,8 @@ from ganger.report.totals import (
 
 _NONE: Final = NO_QUEUE
 _UNKNOWN_MODEL: Final = "(unknown)"
-_ESTIMATES_NOTE: Final = (
-    "For a job without its past, the GPUs, the creation time and the parts of the wait are estimates (~): "
-    "it may have begun with other Pods."
-)
-_GROUPING_NOTE: Final = (
-    "A job without its past is grouped by what the log still shows, so it may have begun in another group."
-)
+_ESTIMATES_NOTE: Final = "Figures with ~ are estimates, because the job's earlier Pods are not known."
+_GROUPING_NOTE: Final = "A job whose earlier history is missing may have begun in another group."
 
 _GROUP_OF: Final[Mapping[GroupBy, Callable[[JobRow], str]]] = {
     "namespace": attrgetter("namespace"),
@@ -85,7 +80,7 @@ def build_report(
         used = _gpu_time_in_window(job.allocated, begin, end)
         if belongs := first <= job.created < last:
             sums[group_of(job)].add_job(job, projection.end)
-            older += job.created < projection.begin
+            older += job.created < projection.begin and _may_have_had_gpus(job)
         if not (belongs or used):
             continue
         if by != "model":
@@ -119,8 +114,8 @@ def build_report(
         is_cut_at_begin = not (projection.is_snapshot or projection.has_skipped_damage)
         before = f" before {rfc3339(projection.begin)}" if is_cut_at_begin else ""
         notes.append(
-            f"The past of {count_noun(without_past, 'job')}{before} is missing, "
-            'so a first start can be unknown, and some figures are only "at least" (>=).'
+            f"The history of {count_noun(without_past, 'job')}{before} is missing, "
+            "so figures with >= are lower bounds."
         )
     if without_past and by != "namespace":
         notes.append(_ESTIMATES_NOTE if by == "job" else _GROUPING_NOTE)
@@ -305,9 +300,9 @@ def _window_coverage_notes(
 ) -> Iterator[str]:
     """Yield notes on parts of the report's time range that the log misses, and on jobs older than the log."""
     begin, end = projection.begin, projection.end
-    covered = f"The source has only the time from {rfc3339(begin)} to {rfc3339(end)}"
+    covered = f"The source covers only the time from {rfc3339(begin)} to {rfc3339(end)}"
     if since is not None and since == until:
-        yield "The window is empty: it ends when it begins."
+        yield "The window is empty, because it ends when it begins."
     elif (since is not None and since >= end) or (until is not None and until <= begin):
         yield f"{covered}, and the window is outside of that time."
     elif (since is not None and since <= begin - SECOND) or (until is not None and until >= end + SECOND):
@@ -315,8 +310,8 @@ def _window_coverage_notes(
     if older:
         were = by_count(older, "was", "were")
         yield (
-            f"{count_noun(older, 'job')} {were} created before {rfc3339(begin)}. "
-            f"GPU-hours count from then on."
+            f"{count_noun(older, 'job')} with GPUs {were} created before {rfc3339(begin)}, "
+            "but GPU-hours are counted only from then on."
         )
 
 
@@ -324,7 +319,7 @@ def _inexact_gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -
     """Yield notes on GPU-hours that are missing, or that rest on a guessed fraction of a GPU."""
     if count := sum(bool(job.gpus) and job.known_start is not None and not job.allocated for job in jobs):
         jobs_without = count_noun(count, "job")
-        yield f"The GPU-hours of {jobs_without} are missing: the Pods were deleted before they were read."
+        yield f"The GPU-hours of {jobs_without} are missing, because ganger never saw the Pods."
     if unknown:
         yield guessed_gpu_shares_note(unknown)
 

@@ -1,7 +1,8 @@
 """A report in a few sentences, and its figures as people read them."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import astuple
 
@@ -11,29 +12,27 @@ from ganger.interpreting.describing.stop_words import cause_name, describe_cause
 from ganger.interpreting.findings.stops import StopCause
 from ganger.report.totals import GpuHours, Report, ReportGroup
 
+_PHASES: Final = ("in a queue", "in scheduling", "in startup")
+
 
 def summary_sentences(report: Report) -> list[str]:
-    """Describe how many GPU-hours jobs had, how long jobs waited and for what, and what was wasted."""
-    hours, total = report.gpu_hours, report.total
+    """Describe how many GPU-hours jobs got, how long they waited, and what was wasted. The first leads."""
+    hours, period = report.gpu_hours, f"from {report.since} to {report.until}"
+    jobs = [_describe_waits(report.total), *_describe_stops(report)]
     if not report.knows_free_gpus:
-        had = f"{format_hours(hours.allocated)} GPU-hours" if hours.allocated else "no GPUs"
-        used = f"From {report.since} to {report.until}, the jobs that were read had {had}."
+        got = f"{format_hours(hours.allocated)} GPU-hours" if hours.allocated else "no GPUs"
         return [
-            used,
-            *_describe_waits(total),
-            *_describe_stops(report),
+            f"The jobs that were read got {got} {period}.",
+            *jobs,
             "ganger cannot tell how many of the cluster's GPUs were idle.",
         ]
     share = f" ({format_percent(hours.allocated, hours.allocatable)})" if hours.allocatable else ""
-    used = (
-        f"From {report.since} to {report.until}, jobs had {format_hours(hours.allocated)} "
-        f"of the cluster's {format_hours(hours.allocatable)} GPU-hours{share}."
-    )
+    got = f"{format_hours(hours.allocated)} of the cluster's {format_hours(hours.allocatable)} GPU-hours"
+    has_gpus = hours.allocatable or hours.allocated
     return [
-        used,
-        *_describe_waits(total),
-        *_describe_stops(report),
-        _describe_wasted_gpu_hours(report),
+        f"Jobs got {got}{share} {period}." if has_gpus else f"Jobs got no GPUs {period}.",
+        *jobs,
+        *_describe_wasted_gpu_hours(report),
         *_describe_unavailable_gpu_hours(hours),
     ]
 
@@ -62,23 +61,26 @@ def mark_wait_part(length: str, group: ReportGroup) -> str:
     return f"~{length}" if group.at_least else length
 
 
-def _describe_waits(total: ReportGroup) -> list[str]:
+def _describe_waits(total: ReportGroup) -> str:
     if not total.jobs:
-        return ["No job was created in that time."]
+        return "No job was created in that time."
     at_least = "at least " if total.at_least else ""
     mean, longest = map(format_seconds, (total.wait_seconds.mean, total.wait_seconds.max))
     created = f"{total.jobs:,} {by_count(total.jobs, 'job was', 'jobs were')} created"
-    if total.not_started:
+    if total.not_started == total.jobs == 1:
+        created += " and has not started"
+    elif total.not_started:
         have = by_count(total.not_started, "has", "have")
         created += f", of which {at_least}{total.not_started:,} {have} not started"
-    parts = total.wait_hours
-    if not (waited := parts.queue + parts.scheduling + parts.startup):
-        return [f"{created}; the source shows no wait longer than 0s."]
-    queue, scheduling, startup = (format_percent(each, waited) for each in astuple(parts))
-    return [
-        f"{created}; the mean wait was {at_least}{mean}, and the longest {at_least}{longest}.",
-        f"Jobs spent {queue} of the waits in a queue, {scheduling} in scheduling, and {startup} in startup.",
-    ]
+    parts = astuple(total.wait_hours)
+    if not (waited := sum(parts)):
+        return f"{created}. No wait was recorded."
+    waits = f"The mean wait was {at_least}{mean} and the longest {at_least}{longest}"
+    if total.jobs == 1:
+        waits = f"It waited {at_least}{longest}"
+    shares = [(format_percent(part, waited), phase) for part, phase in zip(parts, _PHASES, strict=True)]
+    phases = ", ".join(f"{share} {phase}" for share, phase in shares if share != "0%")
+    return f"{created}. {waits} ({phases})."
 
 
 def _describe_stops(report: Report) -> Iterator[str]:
@@ -87,15 +89,18 @@ def _describe_stops(report: Report) -> Iterator[str]:
     is_lower_bound = report.stops_at_least or total.at_least
     in_window = Counter({StopCause(each.cause): each.stops for each in report.stops_in_window if each.stops})
     in_table = Counter({StopCause(cause): count for cause, count in total.stops_by_cause.items()})
-    if in_window:
-        jobs = "Jobs" if in_window == in_table else "In that time, jobs of any age"
-        yield f"{jobs} were {describe_causes(in_window, at_least=is_lower_bound)}."
-    if in_table and in_table != in_window:
-        causes = describe_causes(in_table, at_least=is_lower_bound)
-        yield f"So far, the jobs created in that time were {causes}."
+    waited = ""
     if (seconds := total.wait_after_stops_hours * 3600) >= 1:
         at_least = "at least " if total.at_least else ""
-        yield f"After stops, they waited {at_least}{format_seconds(seconds)} in all to run again."
+        waited = f"waited {at_least}{format_seconds(seconds)} in total to run again"
+    if in_window and in_window != in_table:
+        yield f"Jobs, including older ones, were {describe_causes(in_window, at_least=is_lower_bound)}."
+    if in_table:
+        jobs = "Jobs" if in_window == in_table else "So far, the jobs created in that time"
+        causes = describe_causes(in_table, at_least=is_lower_bound)
+        yield f"{jobs} were {causes}{f', and {waited}' if waited else ''}."
+    elif waited:
+        yield f"After stops, jobs {waited}."
     yield from _describe_lost_work(report, is_lower_bound=is_lower_bound)
     if undated := sum(each.undated for each in report.stops_in_window):
         stops = count_noun(undated, "further stop" if in_window else "stop")
@@ -111,25 +116,43 @@ def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str
     at_least = "at least " if is_lower_bound else ""
     hours = format_hours(sum(each.gpu_hours_lost for each in causes))
     parts = (f"{cause_name(StopCause(each.cause))}: {format_hours(each.gpu_hours_lost)}" for each in causes)
-    by_cause = f" ({'; '.join(parts)})" if len(report.stops_in_window) > 1 else ""
+    by_cause = f" ({', '.join(parts)})" if len(report.stops_in_window) > 1 else ""
     lost = f"{at_least}{hours} GPU-hours of earlier work{by_cause}"
     yield f"Without checkpoints, the stops in that time lost {lost}."
-    yield "That counts all Pods that a stop interrupted, not only those that failed or were preempted."
 
 
-def _describe_wasted_gpu_hours(report: Report) -> str:
+def _describe_wasted_gpu_hours(report: Report) -> list[str]:
     hours = report.gpu_hours
-    before_start = format_hours(hours.allocated_before_start)
+    before_start = _hours_if_any(hours.allocated_before_start)
     if report.allocated_before_start_at_least:
-        before_start = f"at least {before_start}" if hours.allocated_before_start else "an unknown number"
-    return (
-        f"{format_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
-        f"{before_start} were allocated to jobs that had not started yet, "
-        f"and {format_hours(hours.lost_to_preemption)} were allocated to Pods that were later preempted."
+        before_start = f"at least {before_start}" if before_start else "an unknown number of"
+    return _describe_gpu_hours(
+        (
+            (_hours_if_any(hours.idle_while_jobs_waited), "were idle while jobs waited"),
+            (before_start, "went to jobs that had not started yet"),
+            (_hours_if_any(hours.lost_to_preemption), "went to Pods that were later preempted"),
+        )
     )
 
 
 def _describe_unavailable_gpu_hours(hours: GpuHours) -> list[str]:
-    parts = ((hours.on_nodes_not_ready, "not ready"), (hours.on_cordoned_nodes, "cordoned"))
-    some = [f"{format_hours(amount)} were on nodes that were {word}" for amount, word in parts if amount]
-    return [f"Of the cluster's GPU-hours, {', and '.join(some)}."] if some else []
+    return _describe_gpu_hours(
+        (
+            (_hours_if_any(hours.on_nodes_not_ready), "were on nodes that were not ready"),
+            (_hours_if_any(hours.on_cordoned_nodes), "were on cordoned nodes"),
+        )
+    )
+
+
+def _hours_if_any(hours: float) -> str:
+    return format_hours(hours) if hours else ""
+
+
+def _describe_gpu_hours(parts: Sequence[tuple[str, str]]) -> list[str]:
+    """Return one sentence of the (amount, predicate) that have an amount; no sentence if none has."""
+    clauses = [f"{amount} GPU-hours {what}" for amount, what in parts if amount]
+    if not clauses:
+        return []
+    *first, last = clauses
+    sentence = f"{', '.join(first)}, and {last}." if first else f"{last}."
+    return [sentence[0].upper() + sentence[1:]]

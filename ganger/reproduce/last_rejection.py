@@ -42,9 +42,9 @@ def find_past_rejection(cluster: Cluster, job: Ref) -> PastRejection | None:
     if rejection.stage is not Stage.SCHEDULING:  # the object that reports it follows in the same batch
         position = rejection.while_standing(cluster.log.position_at(rejection.at))
     moment = resolve_moment(cluster, str(position))
-    outcome = "was deleted" if lives[-1].deletion else "no longer waits"
+    outcome = "was deleted" if lives[-1].deletion else "is no longer waiting"
     when = f"position {moment.position} ({rfc3339(moment.now)})"
-    return PastRejection(moment, f"the job {outcome}, so ganger took its last rejection, at {when}")
+    return PastRejection(moment, f"the job {outcome}, so ganger used its last rejection, at {when}")
 
 
 def _waits(cluster: Cluster, job: Ref) -> bool:

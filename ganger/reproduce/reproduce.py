@@ -99,19 +99,22 @@ def reproduce(
 
 def _describe_limits(wanted: Answer, answer: Answer, result: Rerun | None) -> Iterator[str]:
     if lost := sorted(wanted.obstacles.codes - answer.obstacles.codes):
-        yield f"the List lacks {', '.join(lost)}, which objects cannot hold: `ganger log export` saves that"
+        yield f"the List does not have {', '.join(lost)}, which only `ganger log export` can save"
     if result is None:
         return
     if result.faults:
         _, fault = min(result.faults)
-        yield f"`ganger apply` refuses this List: {fault}"
+        yield f"`ganger apply` rejects this List: {fault}"
     elif not result.is_rejected and result.terminated:
         yield (
-            "`ganger run` may not reject this job: it starts once the grace period of the terminating Pods"
-            f" ({first_few(result.terminated)}) is over"
+            "`ganger run` may not reject this job, because it starts once the grace period of the "
+            f"terminating Pods ({first_few(result.terminated)}) is over"
         )
     elif not result.is_rejected and (answer.is_refused or result.outcome):
-        yield "`ganger run` may not reject this job: `ganger apply` takes no scheduler, policy or controller"
+        yield (
+            "`ganger run` may not reject this job, "
+            "because `ganger apply` takes no scheduler, policy or controller"
+        )
 
 
 def require_pod_or_group(state: State, kind: Kind, key: str) -> Ref:
@@ -130,7 +133,7 @@ def answer_to_reproduce(case: Case) -> Answer:
     answer = answer_of(case)
     if answer == Answer():
         raise NothingToReproduce(
-            f"{job.kind} {job.key} does not wait, so there is no cause to reproduce: {_AT_HINT}"
+            f"{job.kind} {job.key} is not waiting, so there is no cause to reproduce: {_AT_HINT}"
         )
     return answer
 
@@ -140,7 +143,7 @@ def require_answer(dump: dict[str, Any], job: Ref, wanted: Answer) -> Answer:
     answer = answer_of_dump(dump, job)
     if answer != wanted:
         raise NotReproducible(
-            f'objects cannot hold the cause for {job.kind} {job.key}: its answer is "{wanted}",'
+            f'objects alone cannot reproduce the cause for {job.kind} {job.key}: its answer is "{wanted}",'
             f' but its cluster\'s objects alone give "{answer}"'
         )
     return answer

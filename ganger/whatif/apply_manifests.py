@@ -44,7 +44,9 @@ from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
-_NEEDS_NEW_JOB: Final = "this change may take effect only if you delete the job first, so that was simulated"
+_NEEDS_NEW_JOB: Final = (
+    "this change may take effect only if you delete the job first, so ganger simulated that"
+)
 
 
 def apply_to_fork(

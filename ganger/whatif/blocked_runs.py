@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from ganger.why.next_runs.listing import BlockedRun, NextRuns
 
 _JOBS_NOT_READ: Final = (
-    "The next runs of the jobs of the last seven days were not tested, since these were not read in time."
+    "The next runs of the jobs of the last seven days were not tested, because they were not read in time."
     " Give a longer deadline, or build the store's caches with `ganger db upgrade`."
 )
 
@@ -87,7 +87,7 @@ def _runs_in_deleted_namespaces(logged: Case, outcomes: Sequence[RequestOutcome]
     for job in active_cron_jobs(logged) if deleted else ():
         if job.namespace in deleted:
             yield BlockedNextRun(
-                job=job.subject, ran_once=False, because=f"Namespace {job.namespace} is deleted"
+                job=job.subject, ran_once=False, because=f"Namespace {job.namespace} would be deleted"
             )
 
 

@@ -57,7 +57,7 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
         elif deleted := _delete_jobs(cluster, [found]):
             outcomes += deleted
         else:
-            raise NotFound(f"{found.kind.lower()}/{found.key} is deleted already", name=name)
+            raise NotFound(f"{found.kind.lower()}/{found.key} is already deleted", name=name)
     return outcomes + (cluster.delete(objects) if objects else [])
 
 

@@ -30,10 +30,11 @@ from ganger.why.submitted.pod_dry_run import PodDryRun
 from ganger.worker.batch import RequestOutcome
 
 ASSUMED_LATER_ADMISSIONS: Final = (
-    "Kueue is simulated only at the time of the change. "
-    "Its later admissions and evictions are those of the log"
+    "Kueue is simulated only at the time of the change. Later admissions and evictions are taken from the log"
 )
-_DIFFERS_AT_END: Final = "it waits at the end of the log, where the change would alter Kueue's decision"
+_DIFFERS_AT_END: Final = (
+    "it is still waiting at the end of the log, where the change would alter Kueue's decision"
+)
 
 
 class WorkloadOutcome(WhatIfPart, frozen=True, kw_only=True):
@@ -192,7 +193,7 @@ class AdmissionComparison:
             return KueueAdmissionDecision(has_quota, doubt=turns.unknown.get(key, ""))
         if granted.checks:
             return KueueAdmissionDecision(
-                False, doubt=f"it gets quota, and waits for {', '.join(granted.checks)}"
+                False, doubt=f"it would get quota, and then wait for {', '.join(granted.checks)}"
             )
         job = case_in_fork(self._changed, turns.jobs[key]).job if key in turns.jobs else None
         facts = job.parts[0].facts if job and job.parts else None

@@ -118,7 +118,7 @@ def _describe_why_undecided(stop: QueueStop) -> str:
         case "cycle":
             return f"the cohorts form a cycle: {stop.value}"
         case "cutOff":
-            return f"ganger stopped early: too many Workloads compete for the quota of {named}"
+            return f"ganger stopped early because too many Workloads compete for the quota of {named}"
         case "unknownPolicy":
             return f"{named} has {stop.field}: {stop.value}, which ganger does not know"
         case _:

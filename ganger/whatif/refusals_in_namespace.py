@@ -73,7 +73,7 @@ def _finding_of(refused: list[_RefusedJob]) -> Finding:
     if refusal.code == Code.CREATION_POLICY_DENIED:
         refuser = (Ref(ADMISSION_POLICY.kind.name, "", refusal.name),)
     is_down = refusal.code == Code.CREATION_WEBHOOK_FAILED
-    does, may_do = ("failing for", "fail for") if is_down else ("refusing", "refuse")
+    does, may_do = ("failing for", "fail for") if is_down else ("rejecting", "reject")
     more = f" and {count_noun(len(others), 'more job')}" if others else ""
     return Finding(
         code=refusal.code,

@@ -178,7 +178,7 @@ class _RemedyForkComparison:
         kind, key = subject.split("/", 1)
         entity = waiting_entity(state, kind, key)
         if entity is None:
-            raise NotFound(f"{format_subject(subject)} does not wait at position {state.position}")
+            raise NotFound(f"{format_subject(subject)} is not waiting at position {state.position}")
         self._job = entity.name
         requested = {name for pod in state.pending_pods_of(entity) for name, _ in pod.spec.shape.requests}
         totals = totals_of(state)

@@ -44,7 +44,7 @@ def _with_doubt(job: SubmittedJob, creators: Sequence[Mapping[str, Any]]) -> Sub
     return replace(
         job,
         starts=None,
-        not_judged=f"{first_few(doubts)}, which the job needs; apply what was skipped, and ask again",
+        not_judged=f"{first_few(doubts)}, which the job needs. Apply what was skipped, and ask again",
         findings=(),
         would_help=(),
         would_help_cut_off=False,

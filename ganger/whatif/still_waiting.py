@@ -22,7 +22,7 @@ from ganger.why.waiting.failed_checks import CheckGuard
 
 _MOST_DIAGNOSES: Final = 20
 """A diagnosis reads the whole cluster, so only so many are made for one list, unless all are asked for."""
-_LOSES_ITS_TURN: Final = "it waits its turn: other Workloads compete for the free quota"
+_LOSES_ITS_TURN: Final = "other Workloads would get the free quota first"
 
 
 class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
@@ -148,7 +148,7 @@ class WaitingJobs:
             elif not guard.failure and entity in self._stopped and _has_quota_if_alone(findings):
                 self._causes[entity] = _Cause(Code.QUEUE_BEHIND_ANOTHER, None, _LOSES_ITS_TURN)
             else:
-                because = render_finding(first, Audience(ref.namespace)).details
+                because = render_finding(first, Audience(ref.namespace)).summary
                 self._causes[entity] = _Cause(first.code, first.resource, because)
         return self._causes[entity]
 

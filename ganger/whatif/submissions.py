@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ganger.domain.events import Payload, PodAdded
 from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.phrase import Audience, Ref, join_phrases
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.objects import Pod
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
@@ -156,13 +156,11 @@ class Submission(NamedTuple):
         audience = Audience(self.ref.namespace)
         shown = (each for each in findings if not (self.not_judged and each.leaves_placement_open))
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in shown)
-        doubts = (
-            audience.render(join_phrases(each.facts, "; ")) for each in findings if each.leaves_placement_open
-        )
+        doubts = (audience.render(each.summary) for each in findings if each.leaves_placement_open)
         is_blocked = any(each.needs_change for each in findings)
         doubt = more if is_blocked else self.not_judged or next(doubts, "")
         if case is not None and is_placed and not doubt and (role := _role_without_bound_pod(case.job.pods)):
-            doubt = f"enough Pods fit for its minimum, but no Pod of {role} does"
+            doubt = f"enough Pods fit for its minimum, but no Pod of {role} fits"
         if case is not None and not doubt:
             doubt = describe_unread_gang(case) or describe_applied_copy(case)
         untested = (replace(one, commands=()) for each in self.dry_run.refusals for one in each.remedies)

@@ -72,7 +72,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     @property
     def cause(self) -> str:
         """Return why the job would not start, or why ganger cannot tell."""
-        causes = (each.summary_with_standing for each in self.findings if each.status is not Effect.UNKNOWN)
+        causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
         return self.not_judged or next(causes, "")
 
     def with_dry_run(self, dry_run: DryRun) -> "SubmittedJob":
@@ -82,7 +82,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         unchecked.
         """
         own = (why for name, why in dry_run.unchecked.items() if self.subject == name)
-        others = (f"{name} is not checked: {why}" for name, why in dry_run.unchecked.items() if self.starts)
+        others = (f"{name} was not checked: {why}" for name, why in dry_run.unchecked.items() if self.starts)
         job = replace(self, warnings=(*self.warnings, *dry_run.warnings.get(self.subject, ())))
         if doubt := next(own, "") or next(others, ""):
             return replace(job, starts=None, not_judged=doubt)

@@ -64,7 +64,7 @@ def _why_kind_is_unknown(manifest: dict[str, Any], declarations: Sequence[JobKin
     if mismatch := next(filter(None, (describe_kind_mismatch(each, kind) for each in declarations)), ""):
         return f"{mismatch}. Correct its metadata.name or its spec.kind"
     return (
-        f"ganger does not know which Pods the kind {name} of {version} makes. "
+        f"ganger does not know which Pods the kind {name} of {version} creates. "
         "Declare the kind with --kinds, or give its Pods instead"
     )
 

@@ -34,12 +34,8 @@ from ganger.cli.agents.results import (
 from ganger.cli.agents.shared_fields import Fields
 from ganger.cli.console import staleness_notes
 from ganger.cli.text.stop_lines import all_stop_lines
-from ganger.cli.text.whatif import (
-    describe_start_shift,
-    kueue_admission_lines,
-    summary_line,
-    warning_sentences,
-)
+from ganger.cli.text.whatif import describe_start_shift, kueue_admission_lines, warning_sentences
+from ganger.cli.text.whatif_headline import summary_line
 from ganger.domain import events as ev
 from ganger.quota.listing import QuotaJob, QuotaQueue
 from ganger.report.summary import summary_sentences

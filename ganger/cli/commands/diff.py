@@ -54,7 +54,7 @@ def command(
             raise click.UsageError("with -f, --since and --until must be moments of that log, not files")
         difference = _diff_from_saved_file(since, until, running, settings, server=server)
     elif isinstance(until, Path) or running is not None:
-        raise click.UsageError("a running cluster or a file has no past: --from must be a file, too")
+        raise click.UsageError("a running cluster or a file has no history, so --from must be a file too")
     else:
         difference = _diff_between_moments(settings, since, until, server=server)
     if output == "json":

@@ -91,8 +91,10 @@ def _disagreement_lines(disagreement: "SchedulerDisagreement") -> list[str]:
         ("ganger", disagreement.finding),
         ("example", ", ".join(example)),
     ]
+    subject = disagreement.entity.replace("/", " ", 1)
+    when = f"{disagreement.at} (position {disagreement.position})"
     lines = [
-        f"{disagreement.entity} at {disagreement.at} (position {disagreement.position})",
+        f"{disagreement.scheduler} and ganger disagree about {subject} at {when}",
         *(f"  {row}" for row in align_columns(rows)),
     ]
     return [replace_unsafe_characters(" ".join(line.splitlines())) for line in lines]
@@ -111,13 +113,13 @@ def _print_omissions_and_hints(listing: "DisagreementList", output: str | None) 
     if not listing.items:
         print_note("No disagreements in what could be read." if listing.notes else "No disagreements.")
     elif output is None:
-        print_note("For the manifests of one, add its name and `--limit 1 -o yaml`.")
+        print_note("To get manifests that reproduce one, add its name and `--limit 1 -o yaml`.")
     if listing.explained:
         print_note(
-            f"Left out: {count_noun(listing.explained, 'difference')} "
-            f"that events shortly before or after explain."
+            f"ganger left out {count_noun(listing.explained, 'difference')} "
+            "caused by events shortly before or after the decision."
         )
     if listing.more:
-        print_note("There are older differences: use --limit or --until.")
+        print_note("To see older disagreements, use --limit or --until.")
     for note in listing.notes or ():
         print_note(note)

@@ -170,7 +170,10 @@ def command(
 
     The jobs come from the store, or from TRACE: a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
     output of `sacct -P`, a saved cluster, or a log. With --context they are the jobs that a running cluster
-    still has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
+    still has. Nothing is written to the store. Ctrl-C prints the runs that have finished.
+
+    A wait lasts until the job's Pods are bound to nodes. The runs do not model autoscalers, failures, or
+    people who submit less when the cluster is full.
 
     Exit code 1: under some policy and queues, no number of nodes meets --goal, or the runs cannot tell.
     """
@@ -300,7 +303,7 @@ def _write_chart(plan: "CapacityPlan", goal: "WaitGoal | None", chart: Path) -> 
 def _reject_option_conflict(one: dict[str, object], others: dict[str, object]) -> None:
     for name, value in one.items():
         for other in (other for other, given in others.items() if value is not None and given is not None):
-            raise click.UsageError(f"{other} does not go with {name}", click.get_current_context())
+            raise click.UsageError(f"{other} cannot be used with {name}", click.get_current_context())
 
 
 def _prepare_simulation_runs(

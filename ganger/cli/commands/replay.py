@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 @click.option(
     "--against-current",
     is_flag=True,
-    help="Also repeat decisions that later or unknown revisions of the rules made.",
+    help="Also repeat the decisions of a newer or unknown scheduler version.",
 )
 @options.output_option("json")
 @options.log_file_option("log")
@@ -157,7 +157,7 @@ def _replay_with_progress(settings: Settings, until: str | None, *, against_curr
                 )
     if is_terminal(sys.stderr):
         seconds = monotonic() - started
-        print_note(f"{result.events} events in {seconds:.1f} s, {result.events / seconds:,.0f} a second")
+        print_note(f"took {seconds:.1f} s ({result.events / seconds:,.0f} events a second)")
     return result
 
 

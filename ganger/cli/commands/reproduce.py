@@ -58,14 +58,16 @@ def command(
     `env` or command line.
 
     Without --at, a job that has since started or was deleted is taken at its last rejection. Exit code 2: the
-    job does not wait and has no rejection, or objects cannot hold its cause.
+    job is not waiting and was never rejected, or objects alone cannot reproduce its cause.
     """
     from ganger.questions.local_questions import LocalQuestions
     from ganger.reproduce.reproduce import NotReproducible
 
     if server is not None:
         export = hint_command(f"log export {_EXPORT_FILE}")
-        raise CannotDo(f"a server does not reproduce: run `{export}`, and then give -f {_EXPORT_FILE}")
+        raise CannotDo(
+            f"reproduce does not work with --server: run `{export}`, and then give -f {_EXPORT_FILE}"
+        )
     if settings.observed is not None:
         words, observed = scope_cluster_read_to_target(words, settings.observed)
         settings = replace(settings, observed=observed)
@@ -93,7 +95,7 @@ def _export_hint(settings: Settings, position: int, *, redact: bool) -> str:
     export = f"log export --until {position} {_EXPORT_FILE}"
     if redact:
         export += " --redact"
-    return f"The log has the cause: `{hint_command(export)}`"
+    return f"To share the cause, export the log: `{hint_command(export)}`"
 
 
 def _print_summary(reproduction: "Reproduction") -> None:
@@ -101,8 +103,8 @@ def _print_summary(reproduction: "Reproduction") -> None:
     before = count_noun(reproduction.objects_before, "object")
     print_note(f"kept {kinds.total()} of {before}: {format_kind_counts(kinds)}")
     if reproduction.stopped_by is not None:
-        cause = "the deadline has passed" if reproduction.stopped_by == "deadline" else "interrupted"
-        print_note(f"{cause}: this is the smallest List so far; reproduce from it to go on")
+        cause = "reached its deadline" if reproduction.stopped_by == "deadline" else "was interrupted"
+        print_note(f"the search {cause}, so this List may not be the smallest. To go on, reproduce from it")
     for note in reproduction.notes:
         print_note(note)
     job = reproduction.job

@@ -92,7 +92,7 @@ def _validate_duration_option(
     show_default=True,
     help="Stop computing after this many seconds.",
 )
-@click.option("--save", metavar="NAME", help="Save the changed copy as a cluster of this name.")
+@click.option("--save", metavar="NAME", help="Save the simulation with the change as a cluster of this name.")
 @options.output_option("json")
 @options.server_option
 @options.cluster_source_options()
@@ -121,9 +121,9 @@ def command(
 ) -> int:
     """Simulate a change, now or in the past, and print which jobs it affects.
 
-    ganger copies the cluster twice as of --at, applies the change to one copy, and simulates both copies
-    until nothing more happens. Later requests in the log are repeated in both copies. The cluster does not
-    change. -f applies manifests; for each job among them, ganger says whether the job would start.
+    ganger simulates the cluster twice, with and without the change, from --at until nothing more happens.
+    Both simulations repeat the later requests in the log. The cluster itself does not change. -f applies
+    manifests, and ganger says whether each job among them would start.
 
     Exit code 0: no job is affected; 1: a job is affected; 2: no affected job was found before the deadline,
     or before damage in the log. With --require-start, 0: all submitted jobs would start; 1: a job would not

@@ -10,7 +10,7 @@ from ganger.cli.text.lines import LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.interpreting.describing.difference import FieldChange, ObjectChange, QueueChange, StateDifference
 from ganger.interpreting.describing.figures import LogMoment
 
@@ -63,8 +63,8 @@ def _difference_title(difference: StateDifference) -> str:
         else f", {format_duration(abs(between))} {way}"
     )
     return (
-        f"From {_format_moment(difference.since)} to {_format_moment(difference.until)}{apart}: "
-        f"{_change_counts_text(difference)}"
+        f"{_change_counts_text(difference)} "
+        f"between {_format_moment(difference.since)} and {_format_moment(difference.until)}{apart}"
     )
 
 
@@ -76,12 +76,17 @@ def _format_moment(moment: LogMoment) -> str:
 
 def _change_counts_text(difference: StateDifference) -> str:
     counts = Counter(each.change for each in difference.objects)
-    parts = [f"{counts[change]} {change}" for change in _CHANGE_SIGNS if counts[change]]
+    parts: list[str] = []
+    for change in (each for each in _CHANGE_SIGNS if counts[each]):
+        objects = str(counts[change]) if parts else count_noun(counts[change], "object")
+        parts.append(f"{objects} {by_count(counts[change], 'was', 'were')} {change}")
     if difference.lanes:
-        parts.append(count_noun(len(difference.lanes), "queue change"))
+        entries = by_count(len(difference.lanes), "entry", "entries")
+        parts.append(f"{len(difference.lanes)} {entries} of the queue changed")
     if difference.configuration:
-        parts.append("configuration changed")
-    return ", ".join(parts) or "no difference"
+        parts.append("the configuration changed" if parts else "The configuration changed")
+    *first, last = parts or ["Nothing changed"]
+    return f"{', '.join(first)} and {last}" if first else last
 
 
 def _group_similar_changes(changes: Iterable[ObjectChange], *, wide: bool) -> list[list[ObjectChange]]:
@@ -116,7 +121,7 @@ def _describe_grouped_changes(changes: Sequence[ObjectChange]) -> Iterable[str]:
         if description is not None:
             yield description
     if first.change == "changed" and not (moves or others or first.descriptions):
-        yield "its manifest"
+        yield "its manifest changed"
 
 
 def _describe_node_moves(moves: Sequence[FieldChange], change: str) -> str:

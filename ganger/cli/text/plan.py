@@ -15,7 +15,7 @@ from ganger.domain.kube.times import SECOND, format_go_duration
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.plan.goal import WaitGoal
 from ganger.plan.job_sets import GoalRun
-from ganger.plan.plan import CapacityPlan, RecordedWaits, RunName, run_name_of
+from ganger.plan.plan import NEVER_MODELLED, CapacityPlan, RecordedWaits, RunName, run_name_of
 from ganger.plan.queues.queue_files import RECORDED_QUEUES
 from ganger.plan.run import RunFigures
 from ganger.plan.verdict import GoalVerdict
@@ -41,13 +41,13 @@ def render_plan(
     last_sentence: str | None = None,
     screen: Screen = PIPE,
 ) -> Text:
-    """Format a capacity plan as a table of simulation runs, followed by a summary.
+    """Format a capacity plan as its answer, a table of simulation runs, and notes.
 
     `is_as_it_was` means that the baseline run has the recorded setup. After a search for a node count, only
     runs within one node of the result are shown, and those with a count in `asked`.
     """
     if not plan.runs:
-        return Text("No run has ended.")
+        return Text("No run has finished.")
     jobs, plan = plan.runs[0].jobs, plan.with_only_goal_job_waits()
     first = next((run for run in plan.runs if run_name_of(run) == baseline), None)
     same = first if is_as_it_was else None
@@ -63,30 +63,30 @@ def render_plan(
     runs = sorted(shown, key=lambda run: run is not same)
     has_queues = any(run.queues for run in runs)
     page = TextLines(screen)
+    for sentence in _summary_sentences(plan, goal, by, has_queues=has_queues):
+        page.add_line(sentence, hang=4)
+    page.add_blank_line()
     _add_runs_table(page, plan, runs, same, goal, by)
     page.add_blank_line()
-    lines = [
-        _summary_sentence(plan, goal, by, has_queues=has_queues),
-        *_caveat_sentences(plan.enough, has_queues=has_queues),
-    ]
+    lines = list(_caveat_sentences(plan.enough, has_queues=has_queues))
     if first is not None and goal is None and (has_queues or by):
         lines += _baseline_comparison_lines(first, runs, by or "queue")
     if any(each.searched_node_count is None and each.queues for each in plan.enough):
-        lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
+        lines.append("Adding nodes does not raise the quota of a queue. Try other quotas with --queues.")
     lines += _pods_without_node_warning(runs, goal)
     lines += _withdrawn_jobs_note(runs, goal)
     if plan.recorded is not None and same is not None:
         lines.append(_describe_simulated_vs_real(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
-    running = f", beside {plan.already_running} that ran from the start" if plan.already_running else ""
+    running = f", beside {plan.already_running} that were already running" if plan.already_running else ""
     counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
     lines.append(
         f"Each run simulates {count_noun(jobs, 'job')}{running}."
         + (f" The table has only the jobs that the goal counts: {counted}." if counted != str(jobs) else "")
         + (f" Left out: {left_out}." if left_out else "")
     )
-    lines.append("A wait lasts until the job's Pods are bound to nodes.")
-    lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
+    if limits := [each for each in plan.not_modelled if each not in NEVER_MODELLED]:
+        lines.append(f"The runs do not model {', or '.join(limits)}.")
     for line in filter(None, (*lines, last_sentence)):
         page.add_line(line, hang=4)
     return page.text()
@@ -104,7 +104,8 @@ def _caveat_sentences(answers: Sequence[GoalVerdict], *, has_queues: bool) -> It
 
 
 def _policy_and_queues_text(one: RunFigures | GoalVerdict, *, has_queues: bool) -> str:
-    return f"{one.policy} and {_describe_queue_set(one.queues)}" if has_queues else one.policy
+    policy = f"policy {one.policy}"
+    return f"{policy} and {_describe_queue_set(one.queues)}" if has_queues else policy
 
 
 def _pods_without_node_warning(runs: Sequence[RunFigures], goal: WaitGoal | None) -> Iterator[str]:
@@ -112,7 +113,7 @@ def _pods_without_node_warning(runs: Sequence[RunFigures], goal: WaitGoal | None
     longest = goal.seconds if goal is not None and goal.figure == "max" else inf
     found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
     for run in found[-1:]:
-        pods, where = run.pod_waits, f"Under {run.policy} with {format_node_count(run, 'node')}"
+        pods, where = run.pod_waits, f"Under policy {run.policy} with {format_node_count(run, 'node')}"
         where += f" and {_describe_queue_set(run.queues)}" if run.queues else ""
         if pods.stranded:
             jobs = count_noun(pods.stranded, "job")
@@ -127,7 +128,7 @@ def _withdrawn_jobs_note(runs: Sequence[RunFigures], goal: WaitGoal | None) -> I
     for run in [run for run in runs if run.withdrawn.jobs][-1:]:
         jobs, wait = run.withdrawn.jobs, format_seconds(run.withdrawn.max)
         said = (
-            f"Under {run.policy} with {format_node_count(run, 'node')}, "
+            f"Under policy {run.policy} with {format_node_count(run, 'node')}, "
             f"NEVER STARTED includes {count_noun(jobs, 'job')} "
             f"that {by_count(jobs, 'was', 'were')} deleted after a wait of up to {wait}."
         )
@@ -203,17 +204,22 @@ def _wait_cells(of: RunFigures | RecordedWaits | GroupWaits) -> dict[str, object
     }
 
 
-def _summary_sentence(plan: CapacityPlan, goal: WaitGoal | None, by: str | None, *, has_queues: bool) -> str:
+def _summary_sentences(
+    plan: CapacityPlan, goal: WaitGoal | None, by: str | None, *, has_queues: bool
+) -> list[str]:
     under = partial(_policy_and_queues_text, has_queues=has_queues)
     if not plan.complete:
-        return "The plan was interrupted. These are the runs that had ended."
+        return ["The plan was interrupted. These are the runs that had finished."]
     if goal is not None:
         within = format_go_duration(round(goal.seconds * SECOND)) + (f" in each {by}" if by else "")
-        found = "; ".join(
-            f"under {under(each)}, {_describe_nodes_needed(each, plan.runs[-1].nodes)}"
-            for each in plan.enough
-        )
-        return f"For a {goal.figure} wait within {within}: {found}."
+        setups: dict[str, list[str]] = {}
+        for each in plan.enough:
+            setups.setdefault(_describe_nodes_needed(each, plan.runs[-1].nodes), []).append(under(each))
+        first, *others = (f"{' or '.join(some)}, {answer}." for answer, some in setups.items())
+        return [
+            f"For a {goal.figure} wait within {within} under {first}",
+            *(f"Under {each}" for each in others),
+        ]
     ranked = sorted(
         plan.runs,
         key=lambda run: (run.never_started, run.pod_waits.stranded, run.wait_seconds.gpu_weighted, run.nodes),
@@ -221,8 +227,9 @@ def _summary_sentence(plan: CapacityPlan, goal: WaitGoal | None, by: str | None,
     best, worst = ranked[0], ranked[-1]
     said = f"Under {under(best)} with {format_node_count(best, 'node')}, {_describe_run_outcome(best)}"
     if (best.never_started, best.wait_seconds) == (worst.never_started, worst.wait_seconds):
-        return f"{said}{', as in the other runs' if ranked[1:] else ''}."
-    return f"{said}; under {under(worst)} with {format_node_count(worst)}, {_describe_run_outcome(worst)}."
+        return [f"{said}{', as in the other runs' if ranked[1:] else ''}."]
+    worst_setup = f"{under(worst)} with {format_node_count(worst, 'node')}"
+    return [f"{said}.", f"Under {worst_setup}, {_describe_run_outcome(worst)}."]
 
 
 def _describe_nodes_needed(answer: GoalVerdict, most: int) -> str:
@@ -230,7 +237,7 @@ def _describe_nodes_needed(answer: GoalVerdict, most: int) -> str:
         need = "" if answer.estimate is None else f" (the runs need {count_noun(answer.estimate, 'node')})"
         return answer.sentence + need
     if (nodes := answer.nodes) is None:
-        return f"{answer.sentence} (up to {most} were tried)"
+        return f"{answer.sentence} (up to {most} were tested)"
     fewer = f" and {nodes - 1} {by_count(nodes - 1, 'is', 'are')} not" if nodes else ""
     return answer.sentence + fewer
 
@@ -247,7 +254,7 @@ def _describe_run_outcome(run: RunFigures) -> str:
 def _describe_simulated_vs_real(recorded: RecordedWaits, run: RunFigures, by: str | None) -> str:
     was, more = recorded.wait_seconds, run.never_started - recorded.never_started
     if was == run.wait_seconds and not more:
-        return "With the same nodes and policy, a run has exactly the waits of the store."
+        return "With the same nodes and policy, the simulation gives exactly the recorded waits."
     pairs = (("mean", was.mean, run.wait_seconds.mean), ("p95", was.p95, run.wait_seconds.p95))
     errors = (
         f"{name} by {'+' if ran > real - 1 else '-'}{format_seconds(abs(ran - real))}"
@@ -269,13 +276,12 @@ def _baseline_comparison_lines(baseline: RunFigures, runs: Sequence[RunFigures],
         ]
         gain = [text for worse, text in sorted(changes) if worse < (0, 0)]
         lose = [text for worse, text in sorted(changes, reverse=True) if worse > (0, 0)]
-        comparison = (
-            f"{_format_winners_or_losers(gain, 'gain', by)}; {_format_winners_or_losers(lose, 'lose', by)}"
-        )
+        winners = _format_winners_or_losers(gain, "gain", by)
+        comparison = f"{winners}, while {_format_winners_or_losers(lose, 'lose', by)}"
         if not (gain or lose):
             comparison = f"every {by} waits about as long as before"
         if (more := _count_jobs_lacking_nodes(run) - _count_jobs_lacking_nodes(baseline)) > 0:
-            comparison += f". That is no improvement: {count_noun(more, 'more job')} cannot run"
+            comparison += f". That is no improvement, because {count_noun(more, 'more job')} cannot run"
         yield f"  With {' and '.join(_differing_settings(run, [baseline]))}, {comparison}."
 
 

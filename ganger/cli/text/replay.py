@@ -1,10 +1,10 @@
 """The result of a replay as text."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from ganger.cli.console import align_columns
 from ganger.cli.source.flags import hint_command
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.scheduler_version import SCHEDULER
 from ganger.replay.replay import Divergence, ReplayResult
 
@@ -13,67 +13,97 @@ _MAX_VALUE_WIDTH = 60
 
 
 def replay_result_lines(result: ReplayResult) -> list[str]:
-    begin = f", from position {result.begins_after + 1} on" if result.begins_after else ""
-    events, attempts = count_noun(result.events, "event"), count_noun(result.attempts, "attempt")
-    lines = [f"{events} replayed{begin}, {attempts} decided again"]
-    if result.snapshots:
-        lines.append(f"{result.snapshots} snapshots compared")
+    """Return the result, then what was and was not checked, and last how to look into a difference."""
+    divergence = result.divergence
+    lines = [] if divergence is None else _divergence_lines(divergence)
+    lines += [
+        f"The snapshot at position {bad.position} is invalid: {bad.fault}" for bad in result.bad_snapshots
+    ]
+    if divergence is None:
+        lines.append(_describe_agreement(result))
+    lines += [*_coverage_lines(result), *_omission_lines(result)]
+    return lines if divergence is None else lines + _inspection_hint_lines(divergence)
+
+
+def _describe_agreement(result: ReplayResult) -> str:
+    if not result.attempts:
+        is_empty = not (result.elsewhere or result.unseen)
+        return "There is no scheduling decision to repeat" if is_empty else "No decision could be compared"
+    decisions = count_noun(result.attempts, "scheduling decision")
+    each = by_count(result.attempts, "it", "each")
+    return f"ganger repeated {decisions}, and {each} came out the same as in the log"
+
+
+def _coverage_lines(result: ReplayResult) -> Iterator[str]:
+    events = count_noun(result.events, "event")
+    if result.begins_after:
+        events += f" from position {result.begins_after + 1} on"
+    snapshots = f" and compared {count_noun(result.snapshots, 'snapshot')}" if result.snapshots else ""
+    if result.divergence is not None:
+        yield f"The replay checked {events}{snapshots}, and stopped at this first difference"
+    else:
+        yield f"The replay checked {events}{snapshots}"
+    if result.same:
+        yield f"The head hash is {result.head_hash}"
+
+
+def _omission_lines(result: ReplayResult) -> Iterator[str]:
     if result.elsewhere:
-        lines.append(
-            f"{result.elsewhere} attempts are of another scheduler version ({', '.join(result.versions)}):"
-            " not decided again; use --against-current to do so"
+        yield (
+            f"It skipped {count_noun(result.elsewhere, 'decision')} of another scheduler version "
+            f"({', '.join(result.versions)}), which --against-current would repeat"
         )
     if result.unseen:
-        lines.append(
-            f"{result.unseen} attempts depend on events before the beginning of the log: not decided again"
+        depend = by_count(result.unseen, "depends", "depend")
+        yield f"It skipped {count_noun(result.unseen, 'decision')} that {depend} on earlier events"
+
+
+def _describe_divergence(divergence: Divergence) -> str:
+    if divergence.entity is None:
+        return f"The decision at position {divergence.position} belongs to no scheduling attempt in the log"
+    decision = f"The decision about {divergence.entity.replace('/', ' ', 1)} at position {divergence.attempt}"
+    if divergence.overtaken is not None:
+        return (
+            f"{decision} conflicts with the event at position {divergence.overtaken}, which it had not seen"
         )
-    lines += [
-        f"the snapshot at position {bad.position} is invalid: {bad.fault}" for bad in result.bad_snapshots
-    ]
-    if result.divergence is not None:
-        return lines + _divergence_lines(result.divergence)
-    if result.same:
-        verdict = "same" if result.attempts else "no decision was compared"
-        lines.append(f"{verdict}: the head hash is {result.head_hash}")
-    return lines
+    where = (
+        ""
+        if divergence.position == divergence.attempt
+        else f", in the event at position {divergence.position}"
+    )
+    return f"{decision} came out differently in the replay{where}"
 
 
 def _divergence_lines(divergence: Divergence) -> list[str]:
     """Format the first decision that differs from the log, with both values of each field."""
-    entity = "" if divergence.entity is None else f" of {divergence.entity}"
-    where = f"position {divergence.position}, in the attempt at position {divergence.attempt}{entity}"
     if divergence.overtaken is not None:
-        return [
-            f"diverged at {where}: it conflicts with the event at position {divergence.overtaken}",
-            *_older_scheduler_version_lines(divergence),
-            *_inspection_hint_lines(divergence),
-        ]
+        return [_describe_divergence(divergence), *_older_scheduler_version_lines(divergence)]
     differences = divergence.differences
     rows = [
         (each.path, _truncate_value(each.recorded), _truncate_value(each.decided))
         for each in differences[:_MAX_FIELDS]
     ]
     lines = [
-        f"diverged at {where}:",
-        *_indent_lines(align_columns([("FIELD", "RECORDED", "DECIDED AGAIN"), *rows])),
+        _describe_divergence(divergence),
+        *_indent_lines(align_columns([("FIELD", "IN THE LOG", "IN THE REPLAY"), *rows])),
     ]
     if len(differences) > _MAX_FIELDS:
         lines.append(f"  and {len(differences) - _MAX_FIELDS} more fields")
     lines += _older_scheduler_version_lines(divergence)
     if divergence.claims_unknown and divergence.earlier_rules:
         lines += [
-            "Pending Pods have volumes or devices here, but the log has no objects of those kinds.",
-            "Earlier builds of ganger ignored them. If one wrote this log, the difference is expected.",
+            "Pending Pods have volumes or devices here, but the log has no objects of those kinds",
+            "Earlier builds of ganger ignored them, so the difference is expected if one wrote this log",
         ]
-    return lines + _inspection_hint_lines(divergence)
+    return lines
 
 
 def _older_scheduler_version_lines(divergence: Divergence) -> list[str]:
     if not divergence.earlier_rules:
         return []
     return [
-        f"Earlier rules made this decision: those of {divergence.scheduler}. This is {SCHEDULER}.",
-        "The hashes of the log are right up to here. Later decisions were not compared.",
+        f"{divergence.scheduler} made the logged decision, under earlier rules than those of {SCHEDULER}",
+        "The hashes of the log are correct up to here",
     ]
 
 
@@ -81,7 +111,10 @@ def _inspection_hint_lines(divergence: Divergence) -> list[str]:
     return (
         []
         if divergence.entity is None
-        else ["To see more:", *_indent_lines(_inspection_commands(divergence))]
+        else [
+            "To see the logged decision, and the cluster that it was based on:",
+            *_indent_lines(_inspection_commands(divergence)),
+        ]
     )
 
 

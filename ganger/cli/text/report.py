@@ -61,12 +61,15 @@ _JOB_DROP_ORDER: Final = (
 
 
 def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
-    """Format a report as a table of its groups, with the summary below it."""
+    """Format a report as its main figure, a table of its groups, and the rest of its summary."""
     page = TextLines(screen)
+    headline, *sentences = summary_sentences(report)
+    page.add_line(headline, hang=4)
+    page.add_blank_line()
     if report.groups:
         _add_table(page, report, by)
     page.add_blank_line()
-    for sentence in summary_sentences(report):
+    for sentence in sentences:
         page.add_line(sentence, hang=4)
     return page.text()
 

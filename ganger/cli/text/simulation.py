@@ -2,31 +2,28 @@
 
 from ganger.cli.console import align_columns
 from ganger.domain.kube.ages import format_duration, format_two_units
+from ganger.domain.kube.wording import count_noun
 from ganger.simulate.simulate import SimulationSummary
 
 
 def summary_lines(summary: SimulationSummary) -> list[str]:
-    waits = summary.waits
+    jobs, nodes = count_noun(summary.jobs, "job"), count_noun(summary.nodes, "node")
+    headline = f"ganger simulated {jobs} on {nodes} for {format_duration(summary.span_us)}"
+    if summary.gangs:
+        headline += f", and {summary.gangs_started} of {count_noun(summary.gangs, 'gang')} started"
     rows = [
-        ("Nodes:", str(summary.nodes)),
-        ("Jobs:", f"{summary.jobs} ({summary.skipped} skipped: never started in the trace)"),
-        ("Gangs:", f"{summary.gangs_started} started of {summary.gangs}"),
         ("Pods bound:", str(summary.pods_bound)),
         ("Attempts:", f"{summary.attempts}, of which {summary.rejected} rejected"),
-        (
-            "Waiting time of gangs:",
-            "none started"
-            if waits is None
-            else (
-                f"p50 {format_two_units(waits.p50_us)}, "
-                f"p95 {format_two_units(waits.p95_us)}, max {format_two_units(waits.max_us)}"
-            ),
-        ),
-        ("Longest-waiting gang:", summary.longest or "none"),
-        ("GPU use:", _format_gpu_use_percent(summary.gpu_permille)),
-        ("Time simulated:", format_duration(summary.span_us)),
     ]
-    return align_columns(rows)
+    if (waits := summary.waits) is not None:
+        p50, p95, longest = map(format_two_units, (waits.p50_us, waits.p95_us, waits.max_us))
+        rows.append(("Waiting time of gangs:", f"p50 {p50}, p95 {p95}, max {longest}"))
+    if summary.longest:
+        rows.append(("Longest-waiting gang:", summary.longest))
+    rows.append(("GPU use:", _format_gpu_use_percent(summary.gpu_permille)))
+    if summary.skipped:
+        rows.append(("Skipped:", f"{count_noun(summary.skipped, 'job')} that never started in the trace"))
+    return [headline, *align_columns(rows)]
 
 
 def _format_gpu_use_percent(permille: int | None) -> str:

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from ganger.cli.text.lines import Cell, TextLines, join_truncated
 from ganger.cli.text.short_answer import remedy_lines
 from ganger.domain.kube.wording import plural
-from ganger.interpreting.findings.finding import Effect
+from ganger.interpreting.findings.codes import NOT_READ
+from ganger.interpreting.findings.finding import Effect, Stage
 from ganger.interpreting.findings.shown import ShownFinding
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.answer.explanation import HelpfulChange
@@ -34,17 +35,22 @@ def overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:
 
 
 def group_by_answer(jobs: Iterable[SubmittedJob]) -> list[list[SubmittedJob]]:
-    """Put together the jobs of one gang or tree that have the same verdict for the same facts."""
+    """Put together the jobs of one gang or tree that have the same answer for the same causes."""
     groups: dict[Hashable, list[SubmittedJob]] = {}
     for job in jobs:
-        facts = tuple(each.clauses or each.summary for each in _causes_of(job))
-        groups.setdefault((job.root_group or job.subject, job.starts, job.not_judged, facts), []).append(job)
+        causes = tuple(each.summary for each in _causes_of(job))
+        groups.setdefault((job.root_group or job.subject, job.starts, job.not_judged, causes), []).append(job)
     return list(groups.values())
 
 
-def add_submitted_jobs(page: TextLines, jobs: Sequence[SubmittedJob], facts: Iterable[_Row]) -> None:
-    """Add a section on jobs with one answer: whether they would start, why not, and what would help."""
-    page.add_line(_verdict_text(jobs), hang=4)
+def add_submitted_jobs(
+    page: TextLines, jobs: Sequence[SubmittedJob], facts: Iterable[_Row], effects: str = ""
+) -> None:
+    """Add a section on jobs with one answer: whether they would start, why not, and what would help.
+
+    `effects` is what their start does to other jobs, such as `preempt Pod ml/scratch`.
+    """
+    page.add_line(_verdict_text(jobs) + (f", and would {effects}" if effects else ""), hang=4)
     rows = [
         *([("Submitted", _names_of(jobs))] if len(jobs) > 1 else []),
         *_cause_rows(jobs),
@@ -62,9 +68,9 @@ def _verdict_text(jobs: Sequence[SubmittedJob]) -> str:
         return f"Cannot tell whether {title} would start: {first.not_judged}"
     if first.starts:
         return f"{title} would start"
-    if first.cause and _have_one_summary(jobs):
-        return f"{title} would not start: {first.cause}"
-    return f"{title} would not start"
+    is_in_line = any(each.standing for each in first.findings)
+    verdict = f"{title} would not start{' right away' if is_in_line else ''}"
+    return f"{verdict}: {first.cause}" if first.cause else verdict
 
 
 def _title_of(jobs: Sequence[SubmittedJob]) -> str:
@@ -79,35 +85,42 @@ def _names_of(jobs: Iterable[SubmittedJob]) -> str:
     return join_truncated(f"{job.kind} {job.name}" for job in jobs)
 
 
-def _have_one_summary(jobs: Iterable[SubmittedJob]) -> bool:
-    """Return False if the summaries differ, as they do if each counts the Pods of its own job."""
-    return len({job.cause for job in jobs}) == 1
-
-
 def _causes_of(job: SubmittedJob) -> list[ShownFinding]:
     causes = [each for each in job.findings if each.status is not Effect.UNKNOWN and each.level == 1]
     return [*causes[:1], *(each for each in causes[1:] if not each.repeats)]
 
 
 def _cause_rows(jobs: Sequence[SubmittedJob]) -> Iterator[_Row]:
-    if not (causes := _causes_of(jobs[0])):
-        return
-    main, *others = causes
-    for clause in main.further_clauses if _have_one_summary(jobs) else main.clauses:
-        yield "Because", clause
-    for cause in others:
-        yield "After that", cause.summary
-        yield from (("After that", each) for each in cause.further_clauses if each not in main.clauses)
+    """Yield the facts that the headline leaves out, as far as they hold for all `jobs`."""
+    first = jobs[0]
+    common = set.intersection(*({fact for each in job.findings for fact in each.clauses} for job in jobs))
+    causes = _causes_of(first)
+    doubts = [each for each in first.findings if each.summary == first.not_judged]
+    labelled = [("Because", each) for each in (*doubts[:1], *causes[:1])]
+    labelled += (("After that", each) for each in causes[1:])
+    said = {first.cause}
+    for label, finding in labelled:
+        for fact in finding.clauses:
+            if fact in common and fact not in said:
+                said.add(fact)
+                yield label, fact
 
 
 def _caveat_rows(jobs: Sequence[SubmittedJob]) -> Iterator[_Row]:
     for warning in dict.fromkeys(each for job in jobs for each in job.warnings):
         yield "Warning", _for_some(warning, [job for job in jobs if warning in job.warnings], jobs)
     yield from (("Assumed", sentence) for job in jobs for sentence in job.assumed)
-    for finding in (each for job in jobs for each in job.findings if each.status is Effect.UNKNOWN):
-        yield "Not checked", finding.summary
+    for finding in (each for job in jobs for each in job.findings if _may_change_answer(each, job)):
+        if finding.summary != jobs[0].not_judged:
+            yield "Not checked", finding.summary
         if finding.said is not None:
             yield "Not checked", f"{finding.said.by} says: {finding.said.message}"
+
+
+def _may_change_answer(finding: ShownFinding, job: SubmittedJob) -> bool:
+    """Return True for a doubt. Unread rules for creating Pods cannot help a job that would not start."""
+    is_moot = job.starts is False and finding.code == Stage.CREATION + NOT_READ
+    return finding.status is Effect.UNKNOWN and not is_moot
 
 
 def _remedy_rows(jobs: Sequence[SubmittedJob], width: int) -> Iterator[_Row]:
@@ -116,13 +129,13 @@ def _remedy_rows(jobs: Sequence[SubmittedJob], width: int) -> Iterator[_Row]:
     shown = [each for each in remedies if each.level == 1][:_MAX_REMEDIES]
     yield from (("Would help", line) for each in shown for line in remedy_lines(each, width))
     if any(job.would_help_cut_off for job in searched):
-        yield "Would help", f"the search{' for more' if remedies else ''} reached its limit"
+        yield "Would help", f"the search for {'more ' if remedies else ''}remedies reached its limit"
     if caveat := rival_jobs_caveat(shown):
         yield "Note", caveat
     for failure in dict.fromkeys(each for job in jobs for each in job.would_help_failures or ()):
         yield "Note", failure
     if len(remedies) > len(shown):
-        yield "More", f"-o json has all {len(remedies)} changes that would help"
+        yield "More", f"-o json lists all {len(remedies)} remedies"
 
 
 def _remedies_of(jobs: Sequence[SubmittedJob]) -> list[HelpfulChange]:

@@ -11,6 +11,7 @@ from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.submitted_jobs import add_submitted_jobs, group_by_answer, overall_verdict_text
 from ganger.cli.text.tables import add_table
+from ganger.cli.text.whatif_headline import cause_of_stop, describe_effects, effects_headline, title_of
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
@@ -36,15 +37,6 @@ NO_JOB_MESSAGE = "Cannot tell whether a job would start: no job was found among 
 
 _MAX_WAITING_LINES = 5
 _MAX_NEXT_RUN_LINES = 10
-_EFFECT_VERBS = {
-    "starts": ("starts", "start"),
-    "in part": ("starts only in part", "start only in part"),
-    "spared": ("is not preempted", "are not preempted"),
-    "moves": ("runs on other nodes", "run on other nodes"),
-    "waits": ("then waits", "then wait"),
-    "stops": ("loses Pods", "lose Pods"),
-    "unknown": ("may be affected", "may be affected"),
-}
 
 
 def render_whatif(
@@ -60,17 +52,18 @@ def render_whatif(
     sections = group_by_answer(whole.submitted)
     if len(sections) > 1:
         page.add_line(overall_verdict_text(whole.submitted))
+    own_effects = describe_effects(result) if _only_adds_starting_jobs(whole, sections) else ""
     for jobs in sections:
         page.add_blank_line()
-        add_submitted_jobs(page, jobs, _simulated_outcome_rows(jobs, whole))
+        add_submitted_jobs(page, jobs, _simulated_outcome_rows(jobs, whole), own_effects)
     page.add_blank_line()
-    if effects := _describe_effects_on_other_jobs(result):
-        page.add_line(effects)
+    if not own_effects and (headline := effects_headline(result)):
+        page.add_line(headline, hang=4)
     page.add_blank_line()
     page.add_line(("What if  ", LABEL), join_truncated(result.changes, what="changes") or "no change", hang=9)
-    page.add_line(("Fork     ", LABEL), _describe_simulated_period(result), hang=9)
-    for line in _log_comparison_lines(result.recorded):
-        page.add_line(("Log      ", LABEL), line, hang=9)
+    page.add_line(("As of    ", LABEL), _describe_simulated_period(result), hang=9)
+    for number, line in enumerate(_log_comparison_lines(result.recorded)):
+        page.add_line((("" if number else "Log").ljust(9), LABEL), line, hang=0 if number else 9)
     page.add_blank_line()
     for line in kueue_admission_lines(whole, result.admissions):
         page.add_line(line, hang=4)
@@ -94,6 +87,13 @@ def render_whatif(
     return text
 
 
+def _only_adds_starting_jobs(found: WhatIf, sections: Sequence[Sequence[SubmittedJob]]) -> bool:
+    """Return True if the effects on other jobs are certain, and come from one job or gang that starts."""
+    kinds = {job.kind for job in found.submitted} | {POD_GROUP, COMPOSITE}
+    is_own = all(each.partition("/")[0] in kinds and each.endswith(" created") for each in found.changes)
+    return is_own and found.complete and len(sections) == 1 and bool(sections[0][0].starts)
+
+
 def kueue_admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
     """Return lines on Kueue's predicted admission decision for each Workload."""
     jobs = {each.workload: each.job for each in found.admissions if each.job}
@@ -103,7 +103,7 @@ def kueue_admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) ->
 def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
     """Return a what-if result's warnings and caveats; with `quoting`, they include scheduler messages."""
     return [
-        *(f"{each.job} waits: {each.because}" for each in found.jobs if each.because),
+        *(f"{title_of(each.job)} would wait: {each.because}" for each in found.jobs if each.because),
         *map(_describe_final_end, found.ended_for_good),
         *(_drain_notes(found.drain, found) if found.drain else ()),
         *map(_describe_gang_below_minimum, found.below_minimum),
@@ -122,27 +122,28 @@ def _next_run_sentences(result: WhatIf) -> Iterator[str]:
         by_cause.setdefault((run.ran_once, run.because), []).append(run.job)
     causes = list(by_cause.items())
     for (ran_once, because), jobs in causes[:_MAX_NEXT_RUN_LINES]:
-        names = join_truncated(jobs, what="jobs")
+        names = join_truncated(map(title_of, jobs), what="jobs")
         if ran_once:
             yield f"{names} could not start if submitted again: {because}"
         else:
             yield f"The next run of {names} could not start: {because}"
     if rest := sum(len(jobs) for _, jobs in causes[_MAX_NEXT_RUN_LINES:]):
-        yield f"{_count_with_noun(rest, 'more job')} could not start again; -o json lists all"
+        yield f"{_count_with_noun(rest, 'more job')} could not start again (-o json lists all)"
     yield from (each.removesuffix(".") for each in result.untested_next_runs)
 
 
 def _describe_final_end(job: str) -> str:
     if job.startswith("Pod/"):
-        return f"{job} ends for good: it has no controller that would replace it"
-    return f"{job} fails for good: its backoffLimit and podFailurePolicy do not allow for the lost Pods"
+        return f"{title_of(job)} would be gone for good, because it has no controller to replace it"
+    cause = "its backoffLimit and podFailurePolicy do not cover the lost Pods"
+    return f"{title_of(job)} would fail, because {cause}"
 
 
 def _dry_run_notes(result: WhatIf) -> Iterator[str]:
     if not (dry_run := result.dry_run):
         return
     if not dry_run.asked and any(job.starts for job in result.submitted):
-        yield "The API server was not asked. To ask it, use --context NAME --dry-run=server"
+        yield "To have the API server check the manifests too, use --context NAME --dry-run=server"
     if dry_run.accepted:
         yield f"The API server accepts {join_truncated(dry_run.accepted, what='objects')} in a dry run"
     jobs = {job.subject for job in result.submitted}
@@ -164,7 +165,7 @@ def _still_waiting_lines(result: WhatIf, *, every: bool) -> Iterator[str]:
         if every:
             yield from (f"  {job}" for job in others)
     if rest := {job for cause in causes[len(shown) :] for job in cause.jobs}:
-        yield f"{_count_with_noun(len(rest), 'more job')} for other causes; --all-waiting lists them"
+        yield f"{_count_with_noun(len(rest), 'more job')} with other causes (--all-waiting lists them)"
 
 
 def _count_with_noun(number: int, noun: str) -> str:
@@ -177,7 +178,7 @@ def _drained_job_row(job: JobDifference) -> list[Cell]:
     parts = (
         (job.placed, f"{runs} {where}"),
         (job.waiting, by_count(job.waiting, "waits", "wait")),
-        (job.lost, f"{by_count(job.lost, 'is', 'are')} not made again"),
+        (job.lost, f"{by_count(job.lost, 'is', 'are')} not recreated"),
     )
     then = ", ".join(f"{number} {what}" for number, what in parts if number)
     return [job.job, _count_with_noun(job.evicted, "Pod"), then]
@@ -189,13 +190,12 @@ def _drain_notes(drain: DrainOutcome, found: WhatIf) -> Iterator[str]:
     reported = {each.group for each in found.below_minimum} | {each.job for each in found.jobs if each.lost}
     for gang in drain.below_minimum:
         if gang.group not in reported:
-            yield f"{_describe_gang_below_minimum(gang)}. That lasts until its new Pods run"
-    if lost := [f"Pod/{each.pod}" for each in drain.evicted if not each.replaced]:
+            yield f"{_describe_gang_below_minimum(gang)}. This lasts until its new Pods run"
+    if lost := [f"Pod {each.pod}" for each in drain.evicted if not each.replaced]:
         verb = by_count(len(lost), "has", "have")
-        yield f"kubectl drain needs --force: {join_truncated(lost, what='Pods')} {verb} no controller"
+        yield f"kubectl drain needs --force, because {join_truncated(lost, what='Pods')} {verb} no controller"
     if drain.ignored:
-        verb = by_count(drain.ignored, "stays", "stay")
-        yield f"{_count_with_noun(drain.ignored, 'DaemonSet or mirror Pod')} {verb}"
+        yield f"The drain would leave {_count_with_noun(drain.ignored, 'DaemonSet or mirror Pod')} in place"
     if drain.unread_budgets and drain.evicted:
         yield "No PodDisruptionBudget was read. If there are any, they can stop the drain"
 
@@ -205,7 +205,7 @@ def _simulated_outcome_rows(jobs: Sequence[SubmittedJob], result: WhatIf) -> Ite
     for job in jobs:
         admission = kueue_outcome_of(job, result)
         if admission is not None and admission.reserved:
-            yield "Kueue", f"it would have {_describe_reserved_quota(admission)}"
+            yield "Kueue", f"it would get {_describe_reserved_quota(admission)}"
         elif admission is not None and admission.reserved is False and not job.cause:
             yield "Kueue", "it would wait for quota"
     names = {name for job in jobs for name in job.names}
@@ -227,7 +227,7 @@ def _describe_reserved_quota(outcome: WorkloadOutcome) -> str:
 
 def _describe_admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[str]:
     def workload_title(key: str) -> str:
-        return jobs.get(key, f"Workload/{key}").replace("/", " ", 1)
+        return title_of(jobs.get(key, f"Workload/{key}"))
 
     title = workload_title(outcome.workload)
     if outcome.preempted_by:
@@ -237,7 +237,7 @@ def _describe_admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> It
     if outcome.reserved is None:
         yield f"Cannot tell whether Kueue would admit {title}: {outcome.because}"
     elif outcome.reserved:
-        yield f"{title} would have {_describe_reserved_quota(outcome)}"
+        yield f"{title} would get {_describe_reserved_quota(outcome)}"
         fits = {True: "It would start", False: "It would not start", None: "Cannot tell whether it starts"}
         yield "  " + ": ".join(filter(None, (fits[outcome.fits], outcome.because)))
     elif not outcome.evicted:
@@ -245,7 +245,8 @@ def _describe_admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> It
 
 
 def _unknown_outcome_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
-    if result.unread_pods:
+    is_only_about_submitted = result.submitted and not (result.jobs or result.held or result.drain)
+    if result.unread_pods and not is_only_about_submitted:
         yield "No Pods of other namespaces were read. If there are any, the nodes have less free capacity"
     if refused := [each for each in result.not_judged if each.said]:
         entities = join_truncated(each.entity for each in refused)
@@ -265,17 +266,11 @@ def _unknown_outcome_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
 
 
 def _describe_simulated_period(result: WhatIf) -> str:
-    span = format_duration(parse_rfc3339(result.until) - parse_rfc3339(result.fork.time))
-    fork = f"at position {result.fork.position} ({truncate_to_seconds(result.fork.time)})"
-    return (
-        f"{fork}, {span} simulated"
-        if result.complete
-        else f"{fork}, stopped by the {_cause_of_stop(result)} after {span} simulated"
-    )
-
-
-def _cause_of_stop(result: WhatIf) -> str:
-    return "damaged event" if result.damaged_at else "deadline"
+    span_us = parse_rfc3339(result.until) - parse_rfc3339(result.fork.time)
+    start = f"{truncate_to_seconds(result.fork.time)} (position {result.fork.position})"
+    if not result.complete:
+        return f"{start}, simulated for {format_duration(span_us)} until the {cause_of_stop(result)}"
+    return f"{start}, simulated for {format_duration(span_us)}" if span_us >= SECOND else start
 
 
 def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
@@ -284,7 +279,7 @@ def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
         return
     upto = f"up to position {recorded.until.position} ({truncate_to_seconds(recorded.until.time)})"
     requests = by_count(recorded.requests, "later request", "later requests")
-    yield f"{recorded.requests} {requests} repeated, {upto}"
+    yield f"the simulation repeats {recorded.requests} {requests}, {upto}"
     if recorded.dropped:
         verb = by_count(recorded.dropped, "does", "do")
         yield f"{recorded.dropped} of them {verb} not apply after the change"
@@ -299,7 +294,7 @@ def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
         )
     if recorded.without_end:
         pods = join_truncated(recorded.without_end, what="Pods")
-        yield f"preempted in the log, so the run time is unknown and taken as unlimited: {pods}"
+        yield f"Pods that were preempted in the log are assumed to run without end: {pods}"
 
 
 def _add_affected_jobs_table(page: TextLines, result: WhatIf) -> None:
@@ -383,7 +378,7 @@ def _node_and_eviction_clauses(course: EntityOutcome) -> Iterator[str]:
     if ended := [each.node for each in course.orphaned if each.ended is not None]:
         yield f"{len(ended)} ended with the removal of {join_truncated(dict.fromkeys(ended), what='nodes')}"
     if left := [each.node for each in course.orphaned if each.ended is None]:
-        yield f"{len(left)} on {join_truncated(dict.fromkeys(left), what='nodes')}, which was removed"
+        yield f"{len(left)} still bound to the removed {join_truncated(dict.fromkeys(left), what='nodes')}"
 
 
 def _verdict_and_wait_text(course: EntityOutcome) -> str:
@@ -397,97 +392,31 @@ def _verdict_and_wait_text(course: EntityOutcome) -> str:
 
 def _describe_gang_below_minimum(gang: BelowMinimum) -> str:
     kind, field = ("groups", "minGroupCount") if gang.group.startswith(COMPOSITE) else ("members", "minCount")
-    verb = by_count(gang.left, "is", "are")
     return (
-        f"{gang.group} falls below its minimum: {gang.left} of {gang.members} {kind} {verb} left, "
-        f"{field} is {gang.minimum}"
+        f"{title_of(gang.group)} would fall below its minimum ({field} {gang.minimum}), "
+        f"with {gang.left} of {gang.members} {kind} left"
     )
 
 
 def _describe_taint_eviction(eviction: TaintEviction) -> str:
-    pods = join_truncated([f"Pod/{pod}" for pod in eviction.pods], what="Pods")
+    pods = join_truncated([f"Pod {pod}" for pod in eviction.pods], what="Pods")
     taint = f"its taint {eviction.taint}"
-    return f"Not simulated: Kubernetes would evict {pods} from Node/{eviction.node} because of {taint}"
+    return f"Not simulated: Kubernetes would evict {pods} from node {eviction.node} because of {taint}"
 
 
 def _describe_gated_gang(gang: HeldOutcome) -> str:
     """Describe whether a gang that another system, such as Kueue, keeps waiting would fit on the nodes."""
-    without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "there is no room")
-    waits = f"Not simulated: {gang.system} keeps {gang.group} waiting"
+    group = title_of(gang.group)
+    without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "it would not fit")
+    waits = f"{gang.system}, which is not simulated, keeps {group} waiting"
     if gang.unknown and gang.affected:
-        return f"Cannot tell whether {gang.group} fits with the change: {gang.unknown}. Without it, {without}"
+        return f"Cannot tell whether {group} would fit with the change: {gang.unknown}. Without it, {without}"
     if gang.unknown:
-        return f"{waits}. Cannot tell whether it fits: {gang.unknown}"
+        return f"{waits}. Cannot tell whether it would fit: {gang.unknown}"
     if gang.room and gang.affected:
-        return f"There is room for {gang.group} with the change: {gang.room}. {gang.system} can let it start"
+        return f"{group} would fit with the change ({gang.room}), so {gang.system} can let it start"
     if gang.affected:
-        return f"There is no room for {gang.group} with the change. Without it, {without}"
-    room = "There is room for it" if gang.room else "There is no room for it"
-    return f"{waits}. {room} with and without the change"
-
-
-def summary_line(found: WhatIf) -> str:
-    verdict = overall_verdict_text(found.submitted) if found.submitted else ""
-    return ". ".join(filter(None, (verdict, _describe_effects_on_other_jobs(effects_on_other_jobs(found)))))
-
-
-def _describe_effects_on_other_jobs(result: WhatIf) -> str:
-    parts = []
-    other = "other " if result.submitted else ""
-    drained = [job for job in result.jobs if job.evicted]
-    if drained:
-        parts.append(
-            f"The drain stops Pods of {_count_with_noun(len(drained), 'job')}"
-            f"{_effect_counts_clause(drained, result)}"
-        )
-    if result.drain and result.drain.unfinished:
-        parts.append("The drain has not ended")
-    others = [job for job in result.jobs if not job.evicted]
-    differ = len(others if result.jobs else result.differences) + sum(gang.affected for gang in result.held)
-    compared = (result.compared_jobs or result.compared) + len(result.held)
-    if differ and (not result.admissions or any(map(_is_mainly_shifted, others))):
-        jobs = _count_with_noun(differ, "other job") if drained or other else f"{differ} of {compared} jobs"
-        parts.append(f"{jobs} affected{_effect_counts_clause(others, result)}")
-    if result.admissions:
-        parts.append(f"{_count_with_noun(len(result.admissions), f'{other}Workload')} of Kueue affected")
-    elif not (differ or drained) and all(job.starts is not None for job in result.submitted):
-        otherwise = " otherwise" if result.taint_evictions else ""
-        now = " now" if result.next_runs or result.untested_next_runs else ""
-        parts.append(f"No {other}jobs affected{otherwise or now}")
-    if result.next_runs:
-        parts.append(f"{_count_with_noun(len(result.next_runs), 'job')} could not start again")
-    if not result.complete:
-        parts.append(f"The {_cause_of_stop(result)} stopped the simulation, so more jobs may be affected")
-    return ". ".join(parts)
-
-
-def _effect_counts_clause(jobs: Sequence[JobDifference], result: WhatIf) -> str:
-    """Format how the change affects the jobs, as in `: 1 starts, 2 then wait`; empty if there are none."""
-    waiting = {job for cause in result.waiting_by_cause for job in cause.jobs}
-    counts = Counter(
-        "in part" if job.effect == "starts" and job.job in waiting else job.effect
-        for job in jobs
-        if not _is_mainly_shifted(job)
-    )
-    parts = list(_shift_count_clauses(jobs))
-    parts += [
-        f"{counts[each]} {by_count(counts[each], *words)}"
-        for each, words in _EFFECT_VERBS.items()
-        if counts[each]
-    ]
-    return f": {', '.join(parts)}" if parts else ""
-
-
-def _shift_count_clauses(jobs: Sequence[JobDifference]) -> Iterator[str]:
-    """Yield clauses such as `2 start up to 5m earlier`. The direction with the largest shift comes first."""
-    by_direction: dict[bool, list[JobDifference]] = {}
-    for job in largest_shift_first(filter(_is_mainly_shifted, jobs)):
-        by_direction.setdefault(notable_shift_us(job) < 0, []).append(job)
-    for shifted in by_direction.values():
-        verb = by_count(len(shifted), "starts", "start up to")
-        yield f"{len(shifted)} {verb} {describe_start_shift(shifted[0])}"
-
-
-def _is_mainly_shifted(job: JobDifference) -> bool:
-    """Return True if a job starts at another time, and neither gains nor loses Pods."""
-    return job.effect in ("moves", "differs") and notable_shift_us(job) != 0
+        return f"{group} would not fit with the change. Without it, {without}"
+    if gang.room:
+        return f"{waits}. It would fit with or without the change"
+    return f"{waits}. It would not fit with or without the change"

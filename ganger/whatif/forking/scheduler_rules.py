@@ -55,13 +55,13 @@ def find_broken_rules(fork: Fork, state: State, payloads: Iterable[Payload]) -> 
             gangs[entity] = state.groups.get(pod.group or "")
             is_on_node = is_placed_by_kai(state, pod) and each.node in state.node_records
             if is_on_node and pool_of_node(state, each.node) != pool_of_pod(state, pod):
-                broken[entity] = "the simulation has used nodes outside its KAI node pool"
+                broken[entity] = "the simulation used nodes outside its KAI node pool"
     manifests = Trial(fork.cluster, state, 0)
     for entity, group in gangs.items():
         gaps = find_resource_gaps(manifests, state, group)
         if group is not None and gaps and not _is_scheduled_by_ganger(state, group):
-            lacking = f"less {gaps[0].resource} is free than its PodGroup's minResources ask for"
-            broken[entity] = f"the simulation has placed its Pods, but {lacking}"
+            lacking = f"its PodGroup's minResources require more {gaps[0].resource} than is free"
+            broken[entity] = f"the simulation placed its Pods, but {lacking}"
     return broken
 
 

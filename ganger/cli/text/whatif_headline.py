@@ -1,0 +1,232 @@
+"""The effect of a change in one sentence, such as `Draining n1 would interrupt Job ml/train`."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from ganger.cli.text.submitted_jobs import overall_verdict_text
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.kube.wording import by_count, count_noun, plural
+from ganger.domain.objects import POD_GROUP
+from ganger.whatif.affected_jobs import JobDifference, largest_shift_first, notable_shift_us
+from ganger.whatif.answer import WhatIf
+from ganger.whatif.gated_gangs import HeldOutcome
+from ganger.whatif.kueue_admissions import WorkloadOutcome
+from ganger.whatif.overall_result import effects_on_other_jobs
+
+_MOST_NAMED: Final = 2
+"""More jobs or objects than this are counted instead of named."""
+
+_DELETING: Final = "Deleting"
+_ACTIONS: Final = {
+    "created": "Creating",
+    "configured": "Changing",
+    "deleted": _DELETING,
+    "terminating": _DELETING,
+    "cordoned": "Cordoning",
+    "drained": "Draining",
+}
+_STARTS: Final = "let {} start"
+_MAY_AFFECT: Final = "possibly affect {}"
+_PHRASES: Final = {
+    "starts": _STARTS,
+    "spared": "save {} from preemption",
+    "moves": "move {} to other nodes",
+    "waits": "make {} wait",
+    "stops": "stop Pods of {}",
+    "unknown": _MAY_AFFECT,
+}
+_AFTER_DRAIN: Final = {
+    "waits": "wait",
+    "stops": "lose Pods for good",
+    "moves": "restart on other nodes",
+    "unknown": "possibly wait",
+}
+
+
+class _Effect(NamedTuple):
+    """What a change does to a job. `phrase` follows "would", and has `{}` in place of the job."""
+
+    phrase: str
+    job: str
+
+
+def summary_line(found: WhatIf) -> str:
+    """Return the whole answer in one line: whether the submitted jobs start, and what happens to others."""
+    verdict = overall_verdict_text(found.submitted) if found.submitted else ""
+    return ". ".join(filter(None, (verdict, effects_headline(effects_on_other_jobs(found)))))
+
+
+def effects_headline(result: WhatIf) -> str:
+    """Return what the change does to the jobs of `result`. Empty if that depends on an unknown start."""
+    sentences = []
+    if effects := describe_effects(result):
+        sentences.append(f"{_describe_change(result.changes)} would {effects}")
+        if not result.complete:
+            sentences.append(
+                f"The {cause_of_stop(result)} stopped the simulation, so more jobs may be affected"
+            )
+    elif not result.complete:
+        sentences.append(
+            f"No affected job was found before the {cause_of_stop(result)} stopped the simulation"
+        )
+    elif all(job.starts is not None for job in result.submitted):
+        now = " now" if result.untested_next_runs else ""
+        sentences.append(
+            f"No other job would be affected{now}"
+            if result.submitted
+            else f"{_describe_change(result.changes)} would not affect any job{now}"
+        )
+    if result.drain and result.drain.unfinished:
+        sentences.append("The drain would not finish in the simulated time")
+    return ". ".join(sentences)
+
+
+def describe_effects(result: WhatIf) -> str:
+    """Return the words after "would", such as `let Job ml/a start and make Job ml/b wait`; empty if none."""
+    drained = [job for job in result.jobs if job.evicted]
+    effects = [*_effects_on_current_jobs(result)]
+    deleted = {subject for subject, action in _actions(result.changes) if action == _DELETING}
+    effects = [each for each in effects if each.job not in deleted] or effects
+    effects += (_Effect("keep {} from starting again", run.job) for run in result.next_runs)
+    jobs = {job.job for job in drained} | {each.job for each in effects}
+    is_named = len(jobs) <= _MOST_NAMED
+    clauses = [_describe_interruptions(drained, is_named=is_named)] if drained else []
+    if evicted := {pod for each in result.taint_evictions for pod in each.pods}:
+        clauses.append(f"evict {count_noun(len(evicted), 'Pod')}")
+    by_phrase: dict[str, list[str]] = {}
+    for phrase, job in effects:
+        by_phrase.setdefault(phrase, []).append(job)
+    noun = "other job" if drained or result.submitted else "job"
+    for phrase, some in by_phrase.items():
+        clauses.append(phrase.format(_titles(some) if is_named else count_noun(len(some), noun)))
+    return ", and would ".join(clauses) if drained else _join_with_and(clauses)
+
+
+def cause_of_stop(result: WhatIf) -> str:
+    return "damaged event" if result.damaged_at else "deadline"
+
+
+def title_of(subject: str) -> str:
+    """Turn `Job/ml/train` into `Job ml/train`."""
+    return subject.replace("/", " ", 1)
+
+
+def _actions(changes: Iterable[str]) -> Iterator[tuple[str, str | None]]:
+    """Yield each changed object with a word such as `Draining`. A change reads `Node/n1 drained`."""
+    for subject, _, verb in (each.rpartition(" ") for each in changes):
+        if verb != "unchanged":
+            yield subject, _ACTIONS.get(verb)
+
+
+def _describe_change(changes: Iterable[str]) -> str:
+    """Return the subject of the sentence, such as `Draining node n1`."""
+    subjects = dict(_actions(changes))
+    actions, kinds = set(subjects.values()), {each.partition("/")[0] for each in subjects}
+    action = actions.pop() if len(actions) == 1 else None
+    if action is None or (len(subjects) > _MOST_NAMED and len(kinds) > 1):
+        return "The change"
+    if kinds == {NODE.name}:
+        if action == _ACTIONS["created"]:
+            return f"Adding {count_noun(len(subjects), 'node')}"
+        if len(subjects) <= _MOST_NAMED:
+            names = " and ".join(each.partition("/")[2] for each in subjects)
+            return f"{action} {by_count(len(subjects), 'node', 'nodes')} {names}"
+    if len(subjects) > _MOST_NAMED:
+        return f"{action} {len(subjects)} {plural(kinds.pop())}"
+    return f"{action} {_titles(subjects)}"
+
+
+def _describe_interruptions(drained: Sequence[JobDifference], *, is_named: bool) -> str:
+    by_sequel: dict[str, list[str]] = {}
+    for job in drained:
+        sequel = (
+            "be gone for good" if job.lost and _is_pod(job.job) else _AFTER_DRAIN.get(job.effect, "restart")
+        )
+        by_sequel.setdefault(sequel, []).append(job.job)
+    if is_named:
+        parts = (f"{_titles(jobs)}, which would then {sequel}" for sequel, jobs in by_sequel.items())
+        return f"interrupt {', and '.join(parts)}"
+    interrupt = f"interrupt {count_noun(len(drained), 'job')}"
+    if len(by_sequel) == 1:
+        return f"{interrupt}, which would then {next(iter(by_sequel))}"
+    counts = [f"{len(jobs)} would {sequel}" for sequel, jobs in by_sequel.items()]
+    return f"{interrupt}, of which {_join_with_and(counts)}"
+
+
+def _effects_on_current_jobs(result: WhatIf) -> Iterator[_Effect]:
+    """Yield one effect for each affected job that is not drained.
+
+    Kueue's decision stands for a job's effect, unless the job is drained or only starts at another time.
+    """
+    shifted = largest_shift_first(filter(_is_mainly_shifted, result.jobs))
+    for is_earlier in dict.fromkeys(notable_shift_us(job) < 0 for job in shifted):
+        yield from _shifts([job for job in shifted if (notable_shift_us(job) < 0) == is_earlier])
+    others = [job for job in result.jobs if not (job.evicted or _is_mainly_shifted(job))]
+    for admission in result.admissions:
+        own = [job for job in result.jobs if _is_workload_of(admission, job)]
+        if all(job in others for job in own):
+            others = [job for job in others if job not in own]
+            yield _Effect(_admission_phrase(admission), admission.job or f"Workload/{admission.workload}")
+    yield from (_Effect(_job_phrase(job, result), job.job) for job in others)
+    if not result.jobs:  # a server of an earlier release does not group the differences by job
+        yield from (_Effect("affect {}", each.entity) for each in result.differences)
+    yield from (_Effect(_gated_gang_phrase(gang), gang.group) for gang in result.held if gang.affected)
+
+
+def _shifts(jobs: Sequence[JobDifference]) -> Iterator[_Effect]:
+    """Yield the effects on `jobs`, whose starts shift in one direction. The first shifts most."""
+    shift = notable_shift_us(jobs[0])
+    span = ("up to " if len(jobs) > 1 else "") + format_duration(abs(shift))
+    phrase = f"let {{}} start {span} earlier" if shift < 0 else f"delay {{}} by {span}"
+    return (_Effect(phrase, job.job) for job in jobs)
+
+
+def _job_phrase(job: JobDifference, result: WhatIf) -> str:
+    if job.effect == "starts" and any(job.job in cause.jobs for cause in result.waiting_by_cause):
+        return "let some Pods of {} start"
+    if job.effect in ("stops", "waits") and _is_preempted(job, result):
+        return "preempt {}" if _is_pod(job.job) else "preempt Pods of {}"
+    if job.effect == "stops" and _is_pod(job.job):
+        return "stop {}"
+    return _PHRASES.get(job.effect, "leave {} waiting" if job.waiting else "affect {}")
+
+
+def _admission_phrase(outcome: WorkloadOutcome) -> str:
+    if outcome.evicted:
+        return "make Kueue preempt {}" if outcome.preempted_by else "make Kueue evict {}"
+    if outcome.reserved is False:
+        return "make {} wait for quota"
+    return {True: _STARTS, False: "leave {} with quota but unable to start", None: _MAY_AFFECT}[outcome.fits]
+
+
+def _gated_gang_phrase(gang: HeldOutcome) -> str:
+    if gang.unknown or gang.unknown_without:
+        return _MAY_AFFECT
+    return "free enough capacity for {}" if gang.room else "leave too little capacity for {}"
+
+
+def _is_preempted(job: JobDifference, result: WhatIf) -> bool:
+    outcomes = (each.changed for each in result.differences if each.entity in job.entities)
+    return any(not victim.released for each in outcomes if each for victim in each.evicted)
+
+
+def _is_workload_of(outcome: WorkloadOutcome, job: JobDifference) -> bool:
+    return job.job == outcome.job or f"{POD_GROUP}/{outcome.workload}" in job.entities
+
+
+def _is_mainly_shifted(job: JobDifference) -> bool:
+    """Return True if a job starts at another time, and neither gains nor loses Pods."""
+    return job.effect in ("moves", "differs") and not job.evicted and notable_shift_us(job) != 0
+
+
+def _is_pod(subject: str) -> bool:
+    return subject.startswith(f"{POD.name}/")
+
+
+def _titles(subjects: Iterable[str]) -> str:
+    return " and ".join(map(title_of, subjects))
+
+
+def _join_with_and(parts: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(parts[:-1]), *parts[-1:])))

@@ -1,0 +1,46 @@
+"""The first line of `whatif` names the change, and names or counts the jobs that it affects."""
+
+import pytest
+
+from ganger.cli.text.whatif_headline import effects_headline
+from ganger.interpreting.describing.figures import LogMoment
+from ganger.whatif.affected_jobs import JobDifference
+from ganger.whatif.answer import WhatIf
+
+NOW = "2027-01-01T00:00:00.000000Z"
+
+
+def affected(name, effect, evicted=0):
+    subject = f"Job/ml/{name}"
+    counts = {"evicted": evicted, "lost": 0, "placed": 0, "waiting": 0}
+    return JobDifference(job=subject, effect=effect, entities=(subject,), nodes=(), **counts)
+
+
+def headline(changes, *jobs, complete=True):
+    simulated = {"fork": LogMoment(position=1, time=NOW), "until": NOW, "recorded": None, "compared": 9}
+    return effects_headline(
+        WhatIf(changes=changes, complete=complete, differences=(), jobs=jobs, **simulated)
+    )
+
+
+@pytest.mark.parametrize("evicted", [0, 1])
+def test_two_jobs_are_named_and_three_are_counted(evicted):
+    jobs = [affected(name, "waits", evicted) for name in "abc"]
+
+    two, three = (headline(("Node/n1 drained",), *jobs[:count]) for count in (2, 3))
+
+    assert all(name in two for name in ("n1", "ml/a", "ml/b"))
+    assert "3 jobs" in three
+    assert "ml/" not in three
+
+
+def test_a_deleted_job_is_not_an_effect_of_its_deletion():
+    line = headline(("Job/ml/old deleted",), affected("old", "stops"), affected("new", "starts"))
+
+    assert line.count("ml/old") == 1
+    assert "ml/new" in line
+
+
+@pytest.mark.parametrize("jobs", [(), (affected("a", "starts"),)])
+def test_an_incomplete_simulation_names_the_deadline(jobs):
+    assert "deadline" in headline(("Node/n1 created",), *jobs, complete=False)
