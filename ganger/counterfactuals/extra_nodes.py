@@ -47,7 +47,7 @@ def explain_extra_nodes(
     by_gpus = number - 1 - packing.spare_amount(gpu) // size[gpu]
     if not 0 < by_gpus < number or not (reason := _find_reason(context, packing, gpu)):
         return ()
-    return (f", although {by_gpus} would have enough GPUs: {reason}",)
+    return (f" ({by_gpus} would have enough GPUs, but {reason})",)
 
 
 def _requested_resources(pods: Mapping[PodShape, int]) -> list[str]:

@@ -93,8 +93,8 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     creation = () if chosen.known else (_create_class_edit(chosen),)
     words = higher_priority_text_prefix(chosen.name if chosen.known else "", chosen.value)
     if chosen.value == context.entity.priority:
-        words = f"create a PriorityClass with value {chosen.value} that may preempt, and name it in"
-        words = f"name PriorityClass {chosen.name}, which may preempt, in" if chosen.known else words
+        words = f"create a PriorityClass with value {chosen.value} that may preempt, and use it in"
+        words = f"use PriorityClass {chosen.name}, which may preempt, in" if chosen.known else words
     remedy = Remedy(
         kind=Fix.RAISE_PRIORITY,
         phrase=(words,),
@@ -116,7 +116,7 @@ def higher_priority_text_prefix(existing: str, value: int) -> str:
     """Return the start of the advice to raise the priority; the caller appends the Pods or template."""
     if existing:
         return f"set a higher priority, such as PriorityClass {existing}, in"
-    return f"create a PriorityClass with value {value}, and name it in"
+    return f"create a PriorityClass with value {value}, and use it in"
 
 
 def _create_class_edit(chosen: _PriorityClass) -> PutObject:

@@ -140,7 +140,7 @@ def find_helpful_changes(
             if len(changes) == MAX_CHANGES:
                 break
     except BudgetExhausted:
-        return HelpfulChanges(tuple(changes), tuple(left.values()) or ("pairs of changes",))
+        return HelpfulChanges(tuple(changes), tuple(left.values()) or ("pairs of remedies",))
     return HelpfulChanges(tuple(changes))
 
 

@@ -14,7 +14,7 @@ from ganger.advising.scheduler_verdicts import (
     last_admission_verdict,
 )
 from ganger.domain.events import VerdictObserved
-from ganger.domain.kube.phrase import Audience, Ref, join_phrases
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.objects import Group
 from ganger.domain.queue.queue import Lane
@@ -175,7 +175,7 @@ def _gated_gang_row(case: Case, gang: GatedGang) -> QueuedEntity:
 
 
 def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
-    """Describe what must happen first: `when Kueue admits it: quota for cpu is in use, 2 more needed`.
+    """Describe what must happen first: `when Kueue admits it: LocalQueue gpu does not exist`.
 
     If ganger knows no remedy, the queue's own message is used, since it is more informative.
     """
@@ -185,9 +185,9 @@ def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
         return f"when {gang.system.lets_go}: {Audience().render(guard.failure.summary)}"
     why = gang.said.message
     if first is not None:
-        ours = Audience().render(join_phrases(first.facts, "; "))
+        ours = Audience().render(first.summary)
         if first.code == Code.QUEUE_DEACTIVATED:
-            return ours
+            return f"none: {ours}"
         is_known = first.remedies or first.code == Code.QUEUE_QUOTA_EXCEEDED
         why = ours if is_known else why or ours
     return ": ".join(filter(None, (f"when {gang.system.lets_go}", why)))

@@ -16,12 +16,12 @@ from ganger.interpreting.quota.gang_queues import (
     sum_by_resource,
 )
 from ganger.interpreting.quota.kai import GPU
-from ganger.interpreting.quota.volcano import max_resources_of_queue
+from ganger.interpreting.quota.volcano import max_resources_of_queue, uses_capacity_plugin
 from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.interpreting.workloads.queues.gang_queues import GangQueueReader
 from ganger.interpreting.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE
 from ganger.interpreting.workloads.queues.kai_shares import fair_shares_in
-from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
+from ganger.interpreting.workloads.queues.volcano import CAPACITY_ASSUMPTION, VOLCANO_QUEUES
 from ganger.quota.listing import (
     QueuesOfSystem,
     QuotaFigures,
@@ -34,7 +34,10 @@ from ganger.quota.listing import (
 
 def volcano_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
     """List Volcano's Queues: quota is `spec.deserved`, the limit follows from capability and guarantees."""
-    return _list_queues(VOLCANO_QUEUES, state, manifests_at, max_resources_of_queue)
+    listed = _list_queues(VOLCANO_QUEUES, state, manifests_at, max_resources_of_queue)
+    if listed.queues and uses_capacity_plugin(VOLCANO_QUEUES.read(state, manifests_at)):
+        return listed._replace(notes=(*listed.notes, f"{CAPACITY_ASSUMPTION}."))
+    return listed
 
 
 def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
@@ -42,8 +45,9 @@ def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
     if not listed.queues:
         return listed
     shares = fair_shares_in(state, manifests_at)
-    notes = [f"Cannot tell the fair share: {each}" for each in shares.doubts]
-    notes += [f"Assumed for the fair share: {NO_PAST_USE}"] if shares.of else []
+    notes = [f"ganger cannot tell the fair share, because {each}." for each in shares.doubts]
+    if shares.of and any(each.waiters for each in listed.queues):  # past use matters only if Queues compete
+        notes.append(f"{NO_PAST_USE}.")
     queues = tuple(_with_fair_share(each, shares.of.get(each.name, {})) for each in listed.queues)
     return QueuesOfSystem(queues, (*listed.notes, *notes))
 
@@ -68,18 +72,16 @@ def _list_queues(
     )
     notes = [f"Queue {name} of {system} cannot be read: {why}" for name, why in tree.problems.items()]
     if {each.queue for each in tree.gangs.values()} - {*tree.queues, *tree.problems}:
-        notes.append(f"Some PodGroups of {system} name a Queue that does not exist or was not read")
-    return QueuesOfSystem(
-        queues, (*notes, *([f"Assumed: {reader.describe_assumed_config(tree)}"] if queues else ()))
-    )
+        notes.append(f"Some PodGroups of {system} name a Queue that does not exist or was not read.")
+    return QueuesOfSystem(queues, tuple(notes))
 
 
 def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -> QuotaQueue:
     gangs, chain = tree.gangs_in(queue.name), tree.path_to_root(queue.name)
     parent = queue.parent if queue.parent in tree.queues and chain[-1].parent not in tree.queues else None
-    notes = [f"its state is {queue.state}"] if queue.state != "Open" else []
+    notes = [f"It admits no new jobs, because its state is {queue.state}."] if queue.state != "Open" else []
     if queue.parent != parent:
-        notes.append(f"its parent {queue.parent} is missing, or its ancestors form a cycle")
+        notes.append(f"Its parent {queue.parent} is missing, or its ancestors form a cycle.")
     return QuotaQueue(
         system=system,
         kind="Queue",

@@ -35,7 +35,7 @@ def kueue_queues(cluster: Cluster, state: State, now: int) -> QueuesOfSystem:
     dead = dead_workloads(Case(cluster, state, now, NO_JOB))
     listed = _KueueListing(state, QuotaTree(reading.objects), dead)
     unread = (
-        f"{node.kind} {node.name} has status.effectiveQuotas, which were not read; its spec is shown"
+        f"{node.kind} {node.name} has status.effectiveQuotas, which were not read, so its spec is shown."
         for node in reading.with_effective_quotas
     )
     notes = dict.fromkeys((*map(_invalid_object_note, reading.faults), *unread, *listed.notes()))
@@ -95,16 +95,17 @@ class _KueueListing:
             return
         for cycle in sorted({tuple(sorted(self.tree.cohort_cycle(node))) for node in self.tree.roots} - {()}):
             names = " and ".join(cycle)
-            yield f"A cycle of parentName has cohort {names}. There are no figures below it."
+            yield f"The parentName of cohort {names} forms a cycle, so the queues below it have no figures."
         if queues and "Workload" in unread:
             yield (
-                "Not all Workloads were read, so more can be used or wait."
+                "Not all Workloads were read, so USED and WAITING may be too low."
                 if self._objects.workloads
-                else "No Workload was read, so ganger cannot tell what is used and what waits."
+                else "No Workload was read, so ganger cannot tell what is used and what is waiting."
             )
         if count := self._without_queue:
             verb = by_count(count, "is", "are")
-            yield f"{count_noun(count, 'Workload')} {verb} not counted: the queue is missing or was not read."
+            workloads = count_noun(count, "Workload")
+            yield f"{workloads} {verb} not counted, because the queue is missing or was not read."
 
     def _add_workload(self, workload: KueueWorkload) -> None:
         reserved = workload.reservation
@@ -157,18 +158,18 @@ class _KueueListing:
 
     def _inactive_queue_notes(self, queue: ClusterQueue) -> Iterator[str]:
         if queue.stop_policy != "None":
-            yield f"It admits nothing: its stopPolicy is {queue.stop_policy}."
+            yield f"It admits no jobs, because its stopPolicy is {queue.stop_policy}."
         if "ResourceFlavor" not in self._objects.unread:
             for flavor in sorted({pair.flavor for pair in queue.quotas} - self._objects.flavors.keys()):
-                yield f"It admits nothing: ResourceFlavor {flavor} does not exist."
+                yield f"It admits no jobs, because ResourceFlavor {flavor} does not exist."
 
 
 def _invalid_object_note(fault: QueueStop) -> str:
     """Return a warning about an invalid object. All users see it, so namespaced names are omitted."""
     if "/" in fault.name:
-        return f"A {fault.kind} is not understood, so figures can be wrong."
+        return f"ganger does not understand a {fault.kind}, so figures may be wrong."
     why = ": ".join(filter(None, (fault.field, fault.value)))
-    return f"{fault.kind} {fault.name} is not understood ({why}), so figures can be wrong."
+    return f"ganger does not understand {fault.kind} {fault.name} ({why}), so figures may be wrong."
 
 
 def _requests_by_flavor(workload: KueueWorkload, queue: ClusterQueue) -> Counter[FlavorResource]:

@@ -58,7 +58,7 @@ def filter_listing(
         own = [each for each in queues if any(sees(f"Namespace/{name}") for name in each.namespaces)]
         queues = tuple(_redact_hidden_namespaces(each, sees) for each in _with_ancestors(own, queues))
         if listing.queues and not queues:
-            notes = ("No LocalQueue or gang in your namespaces names a queue that was read.", *notes)
+            notes = ("Your namespaces use none of the queues that were read.", *notes)
     if queue is not None:
         below: dict[object, QuotaQueue] = {}
         for each in queues:

@@ -11,7 +11,14 @@ from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.interpreting.describing.figures import format_subject
-from ganger.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, queues_with_tree_depth
+from ganger.quota.listing import (
+    FEW_JOBS,
+    QuotaFigures,
+    QuotaJob,
+    QuotaListing,
+    QuotaQueue,
+    queues_with_tree_depth,
+)
 from ganger.why.answer.detail_lines import HIDDEN_JOB
 
 _QUOTA_COLUMNS: Final = (
@@ -77,13 +84,20 @@ def _job_name(job: QuotaJob) -> str:
 
 def _quota_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
     name = f"{'  ' * depth}{queue.kind} {queue.name}"
-    if not queue.figures:
+    figures = [each for each in queue.figures if not _is_empty(each)]
+    if not figures:
         yield name, *("-" for _ in _QUOTA_COLUMNS)
-    for each in queue.figures:
+    for each in figures:
         amounts = each.quota, each.limit, each.used, each.borrowed, each.lent, each.waiting, each.fair_share
         cells = ("-" if amount is None else readable_quantity(each.resource, amount) for amount in amounts)
         yield name, each.flavor or "-", each.resource, *cells
         name = _BLANK
+
+
+def _is_empty(figures: QuotaFigures) -> bool:
+    """Whether the queue can get none of the resource, or has no bound on it, and no job uses or awaits it."""
+    amounts = figures.quota, figures.limit, figures.used, figures.waiting, figures.fair_share
+    return all(amount in (None, "0") for amount in amounts)
 
 
 def _job_rows(queue: str, state: str, jobs: Sequence[QuotaJob], most: int | None) -> Iterator[Sequence[str]]:

@@ -126,7 +126,7 @@ def _rows_for_assumed_pods(state: State) -> Iterator[QueuedEntity]:
 
 
 def describe_assumed_pod(pod: Pod, awaited: str) -> str:
-    return f"none needed: {pod.name} has room on {pod.node} and waits for {awaited}"
+    return f"none needed: {pod.name} is assigned to {pod.node} and is waiting for {awaited}"
 
 
 def describe_next_try(state: State, entity: Entity, lane: Lane, now: int) -> str:

@@ -5,10 +5,10 @@ from itertools import islice
 
 from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
-from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.kube.wording import first_few
 from ganger.interpreting.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, SharedLimit
 from ganger.interpreting.findings.shortage import Horizon
-from ganger.interpreting.findings.shortage_words import at_best_suffix
+from ganger.interpreting.findings.shortage_words import at_best_suffix, runs_until_deleted
 
 
 def describe_quota_shortage(shortage: QuotaShortage) -> Phrase:
@@ -47,7 +47,7 @@ def _describe_row(shortage: QuotaShortage, row: QuotaRow) -> Phrase:
     if row.is_minimum:
         need = f"at least {need}"
     if row.needed_elsewhere:
-        need += f" here ({_amount(row, row.needed + row.needed_elsewhere)} in all)"
+        need += f" in one flavor ({_amount(row, row.needed + row.needed_elsewhere)} in all)"
     subject = "to run all its Pods, it" if shortage.runs_in_turn else "it"
     return (f"{subject} needs {need}, and ", *row.owner, room)
 
@@ -79,7 +79,7 @@ def _cohort_details(row: QuotaRow, limit: SharedLimit, horizon: Horizon) -> Iter
     else:
         yield (f"{limit.owner} shares {amount}{_usage_text(row, limit.used, limit.amount, horizon)}",)
     for queue, kept in limit.kept[:MAX_SHOWN]:
-        yield (f"the lendingLimit of ClusterQueue {queue} keeps {_amount(row, kept)}",)
+        yield (f"the lendingLimit of ClusterQueue {queue} reserves {_amount(row, kept)}",)
     if limit.borrowed and horizon is not Horizon.IF_EMPTY:
         loans = (f"{queue} has borrowed {_amount(row, loan)}" for queue, loan in limit.borrowed)
         yield (f"ClusterQueue {first_few(loans)}",)
@@ -88,7 +88,7 @@ def _cohort_details(row: QuotaRow, limit: SharedLimit, horizon: Horizon) -> Iter
 def _usage_text(row: QuotaRow, used: int, limit: int, horizon: Horizon) -> str:
     if not used or horizon is Horizon.IF_EMPTY:
         return ""
-    amount = "all" if used == limit else _amount(row, used)
+    amount = "all of it" if used == limit else _amount(row, used)
     still = " still" if horizon is Horizon.AT_BEST else ""
     return f", with {amount}{still} in use"
 
@@ -103,7 +103,7 @@ def _holder_details(row: QuotaRow) -> Iterator[Phrase]:
         yield ("the quota is used by ", *join_first_few(users))
     if row.services:
         lead = "it is also used by " if users else "the quota is used by "
-        lasting = by_count(len(row.services), ", which does not end", ", which do not end")
+        lasting = f", which {runs_until_deleted(len(row.services))}"
         yield (lead, *join_first_few(_name_holders(row, row.services)), lasting)
 
 

@@ -96,7 +96,8 @@ def _pod_slot_or_volume_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     if finding.code in (Code.SCHEDULING_VOLUMES, Code.SCHEDULING_ROOM) and case.state.volumes.claims:
         from ganger.why.next_steps.volume_claims import advice_for_volume_claims
 
-        return advice_for_volume_claims(case)
+        restored = {name for each in finding.remedies if each.undoes_change for name in each.subjects}
+        return advice_for_volume_claims(case, restored)
     return ()
 
 
@@ -125,13 +126,17 @@ def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
             )
         for each in stalled.values():
             if each.inquiry is not None:
-                yield replace(each.inquiry, phrase=("have the holder of the lock corrected: ", *each.clause))
+                yield replace(
+                    each.inquiry, phrase=("get the job that holds the lock fixed, because ", *each.clause)
+                )
     elif waited := time_without_progress_us(case, main.said):
         refusal = (
-            "; a webhook or policy may refuse its update of the Pods" if main.stage is Stage.QUEUE else ""
+            " (a webhook or policy may be rejecting its update of the Pods)"
+            if main.stage is Stage.QUEUE
+            else ""
         )
         yield read_stage_logs_remedy(
-            case, main, after=f": ganger sees no progress for {format_duration(waited)}{refusal}"
+            case, main, after=f", because ganger has seen no progress for {format_duration(waited)}{refusal}"
         )
 
 

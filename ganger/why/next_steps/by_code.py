@@ -26,18 +26,20 @@ from ganger.why.checks.common.program_logs import (
 )
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
-_AWAIT_RESERVATION: Final = "wait until the reservation expires or the job that uses it ends; or add nodes"
+_AWAIT_RESERVATION: Final = (
+    "wait until the reservation expires or the job that uses it finishes, or add nodes"
+)
 _READ_LOG: Final = ""
 """The step is to read the log of the program that acts next."""
-_VICTIMS: Final = "if the preempted Pods do not end, check their nodes and their finalizers"
+_VICTIMS: Final = "if the preempted Pods do not terminate, check their nodes and their finalizers"
 
 STEPS: Final[Mapping[str, str]] = {
     Code.CONTROLLER_DELETED: "submit the job again, if it is still needed",
     Code.CONTROLLER_NOT_READY: (
-        "find out why its Pods are not ready: check their readiness probes and their logs"
+        "check the readiness probes and the logs of its Pods, to find out why they are not ready"
     ),
     Code.CONTROLLER_NOT_RESUMED: _READ_LOG,
-    Code.QUEUE_ADMISSION_CHECK: "check that the controller of the AdmissionCheck runs; its log may tell more",
+    Code.QUEUE_ADMISSION_CHECK: "check that the AdmissionCheck's controller is running, and read its log",
     Code.QUEUE_FINISHED: "submit the job again, if it is still needed",
     Code.QUEUE_HAS_QUOTA: _READ_LOG,
     Code.QUEUE_NO_FLAVOR: "give the Pods a selector and tolerations that suit a flavor, or use another queue",
@@ -48,15 +50,15 @@ STEPS: Final[Mapping[str, str]] = {
     Code.QUEUE_TOPOLOGY: "add nodes to one topology domain, or require a wider domain",
     Code.SCHEDULING_AFFINITY: "add nodes that meet its selector and its affinity, or loosen these rules",
     Code.SCHEDULING_CORDONS: "find out why the nodes are cordoned, or add nodes",
-    Code.SCHEDULING_ERROR: "remove the cause that the error names",
-    Code.SCHEDULING_GATES: "check the controller that is to remove the scheduling gates",
+    Code.SCHEDULING_ERROR: "fix what the error reports",
+    Code.SCHEDULING_GATES: "check the controller that should remove the scheduling gates",
     Code.SCHEDULING_HELD_FOR_ANOTHER: _MORE_ROOM,
-    Code.SCHEDULING_MEMBERS: "submit the job again with members that agree in that field",
+    Code.SCHEDULING_MEMBERS: "submit the job again with the same value of that field in all members",
     Code.SCHEDULING_MINIMUM: "create the missing members, or lower the minimum",
     Code.SCHEDULING_MISSING_CLAIM: "create the ResourceClaim or its template, or correct it",
     Code.SCHEDULING_MISSING_GROUP: "create the missing group, or correct the references to groups",
-    Code.SCHEDULING_NEEDED_MEMBER: "create that member or add a node that suits it, or lower its requests",
-    Code.SCHEDULING_NODES_CHOSEN: "check that the provisioner or the driver runs",
+    Code.SCHEDULING_NEEDED_MEMBER: "create that member, add a node that suits it, or lower its requests",
+    Code.SCHEDULING_NODES_CHOSEN: "check that the provisioner or the driver is running",
     Code.SCHEDULING_PLUGIN: "change what the plugin objects to, or the scheduler's configuration",
     Code.SCHEDULING_PORTS: "use another host port or none, or add nodes",
     Code.SCHEDULING_PREEMPTION: _VICTIMS,
@@ -68,7 +70,7 @@ STEPS: Final[Mapping[str, str]] = {
     Code.SCHEDULING_TOPOLOGY: "add nodes where the topology constraint needs them, or loosen the constraint",
     Code.SCHEDULING_VOLUMES: "give its Pods claims whose volumes they can use on a node with free capacity",
     Code.SCHEDULING_WOULD_NOT_BIND: (
-        "change its claims, or let ganger read what it lacks; or use kube-scheduler"
+        "change its claims, let ganger read the missing objects, or use kube-scheduler"
     ),
 }
 
@@ -79,7 +81,7 @@ _OTHER_STAGE_ACTS: Final = {
 """The stage whose program has to act, if it is not that of the code."""
 
 _WITHOUT_LOG: Final[Mapping[Stage, str]] = {
-    Stage.CREATION: "read its Events, and remove what makes the API server refuse its Pods",
+    Stage.CREATION: "read its Events, and fix what makes the API server reject its Pods",
     Stage.STARTUP: "read the Events of its Pods, and check the kubelet on their nodes",
 }
 
@@ -92,7 +94,7 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
         and probe[1] == finding.said
     ):
         pod = next(each for each in probe[0] if isinstance(each, Ref))
-        when = remedy_prefix_unless_stalled(case, finding.said, "if it goes on failing, ")
+        when = remedy_prefix_unless_stalled(case, finding.said, "if it keeps failing, ")
         phrase = (f"{when}correct the readiness probe of ", pod, ", or its image")
         return Remedy(kind=Fix.FIX_PROBE, phrase=phrase, commands=(kubectl_logs_command(pod),))
     if finding.code == Code.SCHEDULING_HELD_FOR_ANOTHER and finding.status is Effect.WAITS:
@@ -120,7 +122,7 @@ def step_for_unknown_cause(case: Case, doubt: Finding) -> Remedy:
             else "ask again with the objects that were not read"
         )
     elif doubt.has(Trait.RUNS_ELSEWHERE):
-        text = "if the job was sent to another cluster, ask there; else check that its controller runs"
+        text = "check that its controller is running, or ask in the other cluster if the job was sent to one"
     else:
         return _read_logs_or_events_step(case, doubt)
     return Remedy(kind=Fix.NEXT_STEP, phrase=(text,))

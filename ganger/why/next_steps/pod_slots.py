@@ -20,8 +20,8 @@ def advice_for_max_pods(case: Case, finding: Finding) -> list[Remedy]:
         return [] if is_advised else [missing]
     if case.state.observed is None:
         return []
-    more = "add Pod slots: raise maxPods in the kubelet's configuration, if the node has spare IP addresses"
-    free = "free Pod slots: remove Pods that are not needed; Pods that have ended use no slot"
+    more = "raise maxPods in the kubelet's configuration, if the node has spare IP addresses"
+    free = "delete Pods that are not needed, to free Pod slots (finished Pods use none)"
     raising = Remedy(kind=Fix.RAISE_MAX_PODS, phrase=(more,))
     return [raising] if finding.never else [raising, Remedy(kind=Fix.DELETE, phrase=(free,))]
 

@@ -4,7 +4,7 @@ A claim without `storageClassName` can get a class later, and gets the default c
 other value cannot be changed, not even the empty one.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any
 
@@ -22,15 +22,18 @@ from ganger.why.checks.scheduling.shared_disks import SHARED_CLAIM_CURES, is_sha
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 
-def advice_for_volume_claims(case: Case) -> list[Remedy]:
-    """Return advice for the job's first faulty PersistentVolumeClaim; the others mostly fail alike."""
+def advice_for_volume_claims(case: Case, restored: Container[str] = ()) -> list[Remedy]:
+    """Return advice for the job's first faulty PersistentVolumeClaim; the others mostly fail alike.
+
+    `restored` has the subjects of the objects that another remedy already creates again.
+    """
     pods = (pod for each in unplaced_pods(case) for pod in each.pods)
     keys = (key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key))
     claims = filter(None, map(case.state.volumes.claims.get, keys))
-    return next(filter(None, (list(_steps_for_claim(case, claim)) for claim in claims)), [])
+    return next(filter(None, (list(_steps_for_claim(case, claim, restored)) for claim in claims)), [])
 
 
-def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
+def _steps_for_claim(case: Case, claim: VolumeClaimFacts, restored: Container[str]) -> Iterator[Remedy]:
     objects, ref = case.state.volumes, Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{claim.key}")
     of_class, look = objects.class_of(claim), kubectl_on_object("describe", ref)
     if claim.is_read_write_once_pod and is_shared_within_job(case, claim.key):
@@ -45,21 +48,23 @@ def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
         return
     elif claim.volume:
         yield _fix_volume_remedy(
-            "make the volume that ", ref, " names available to it, or use another claim", command=look
+            "make the volume named in ", ref, " available to it, or use another claim", command=look
         )
     elif available_volumes(objects, claim.request):
         return
     elif of_class is None:
-        yield from _steps_for_missing_class(case, claim, ref)
+        yield from _steps_for_missing_class(case, claim, ref, restored)
     elif not of_class.has_provisioner:
         yield _create_volume_step(claim, ref)
     elif not of_class.waits_for_consumer:
         yield _fix_volume_remedy(
-            f"check that {of_class.provisioner} runs, and read the Events of ", ref, command=look
+            f"check that {of_class.provisioner} is running, and read the Events of ", ref, command=look
         )
 
 
-def _steps_for_missing_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Remedy]:
+def _steps_for_missing_class(
+    case: Case, claim: VolumeClaimFacts, ref: Ref, restored: Container[str]
+) -> Iterator[Remedy]:
     classes = case.state.volumes.classes
     usable = sorted(name for name, each in classes.items() if each.has_provisioner)
     is_unread = case.state.observed is not None and bool(never_read_kinds(case.state, STORAGE_CLASS))
@@ -67,14 +72,17 @@ def _steps_for_missing_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> I
         if is_unread:
             return  # the class may well exist
         others = first_few(get_close_matches(wanted, classes, 1) or usable)
-        instead = (", or create ", ref, f" again with a class that exists ({others})") if others else ()
-        yield _fix_volume_remedy(f"create StorageClass {wanted}", *instead)
+        instead = ("create ", ref, f" again with a class that exists ({others})") if others else ()
+        if f"StorageClass/{wanted}" not in restored:
+            yield _fix_volume_remedy(f"create StorageClass {wanted}", ", or " if instead else "", *instead)
+        elif instead:
+            yield _fix_volume_remedy(*instead)
         return
     manifest = _read_manifest(case, PERSISTENT_VOLUME_CLAIM, claim.key)
     annotations = manifest["metadata"].get("annotations") or {}
     if (manifest.get("spec") or {}).get("storageClassName") == "" or CLASS_ANNOTATION in annotations:
         yield _fix_volume_remedy(
-            "create ", ref, ' again with a StorageClass: the name "" turns off the default class'
+            "create ", ref, ' again with a StorageClass, because the name "" turns off the default class'
         )
     elif usable:
         yield from _steps_to_set_storage_class(case, ref, usable)

@@ -278,7 +278,7 @@ class _RemedyTranslator:
         if ref.kind != POD_GROUP and not all(role.path for role in roles):  # no manifest has these values
             what = f"{name} Pods".lstrip()
             if change.kind == Fix.LOWER_REQUEST:
-                note = "; that is the Pod's request, with what its operator adds"
+                note = " (that is the Pod's whole request, including what its operator adds)"
         step = follow_up_step_clause(self._case, is_template=True)
         beside: Phrase = ()
         if change.kind == Fix.RAISE_PRIORITY and (own := self._groups_of_user(groups)):

@@ -19,7 +19,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.scheduler_rules import has_scheduler_rules, scheduler_rule_findings
 from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left, prospect_of
 
-_UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
+_UNRELIABLE: Final = ("it would need a node that may reject its Pods, or the capacity of a stuck Pod",)
 
 
 def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:

@@ -132,7 +132,7 @@ class _RemedyTests:
                         findings[index] = replace(
                             findings[index], remedies=(*findings[index].remedies, found)
                         )
-        with self._skip_search_on_failure("needless parts of the changes"):
+        with self._skip_search_on_failure("needless parts of the remedies"):
             verify = partial(verify_remedy, self._case, self._findings, budget=self._budget)
             findings = without_needless_parts(self._case, findings, known, verify)
         findings = [
@@ -161,7 +161,7 @@ class _RemedyTests:
         if is_unsure or lacks_other_namespaces(self._case.state, for_certain=True):
             findings = list(map(_with_remedies_unproved, findings))
         failures = (
-            f"the search for {name} failed with {error}, which is a fault of ganger"
+            f"the search for {name} failed with {error}, which is a bug in ganger"
             for name, error in self._budget.failures.items()
         )
         return RemedyResults(findings, tuple(self._not_tried), "", tuple(failures), self._needs_repair, blame)
@@ -300,7 +300,7 @@ class _RemedyTests:
 
     def _verify_if_needed(self, remedy: Remedy) -> Remedy:
         if not remedy.proved and (remedy.edits or remedy.kind == Fix.WAIT_FOR_RETRY):
-            with self._skip_search_on_failure("tests of the other changes"):
+            with self._skip_search_on_failure("tests of the other remedies"):
                 return verify_remedy(self._case, self._findings, remedy, self._budget)
         return remedy
 
@@ -353,7 +353,7 @@ class _RemedyTests:
         has_smaller_job = any(kind in found for kind in FEWER_MEMBERS_KINDS)
         others = [None if has_smaller_job else shrink_to_bound_pods_remedy(case, search.plan)]
         if self._needs_repair and Fix.DELETE in found:
-            with self._skip_search_on_failure("moving a service"):
+            with self._skip_search_on_failure("moving a long-running workload"):
                 others.append(move_services_remedy(case, base, found[Fix.DELETE], self._budget))
         verified = map(self._verify_if_needed, filter(None, others))
         yield from (each for each in verified if each.proved or each.then_waits)

@@ -81,7 +81,9 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     ahead_rivals = [each for each in rivals if each.is_ahead]
     if taking := _rivals_taking_nodes(plan, rivalry, ahead_rivals):
         remedy = _with_nodes_for_jobs_ahead(case, plan, rivalry, remedy, ahead_rivals)
-        return _with_rival_caveat(remedy, [each for each in taking if each in queue.ahead], taking, "room")
+        return _with_rival_caveat(
+            remedy, [each for each in taking if each in queue.ahead], taking, "free capacity"
+        )
     goes_first = is_in_return_window(case.state.gpu.jobs.get(plan.entity.name), case.now)
     if remedy.kind == Fix.WAIT_FOR_JOBS and len(plan.pods) == 1:  # only a smaller Pod can pass a single Pod
         rivals = [each for each in rivals if each.is_ahead or not _asks_no_less(each.demand, plan.pods[0])]
@@ -90,7 +92,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         and len(rivals) > len(ahead_rivals)
         and (taking := _rivals_taking_nodes(plan, rivalry, rivals))
     ):
-        remedy = _with_rival_caveat(remedy, [], sorted(taking, key=queue.ahead.__contains__), "room")
+        remedy = _with_rival_caveat(remedy, [], sorted(taking, key=queue.ahead.__contains__), "free capacity")
         if all(each.demand.priority < plan.entity.priority for each in rivals if each.job in taking):
             return replace(remedy, caveat=(*remedy.caveat, ", while this one is in backoff"))
         return remedy
@@ -100,7 +102,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         and queued.ahead
     ):
         # Their Pods are not known, so no count can tell.
-        return _with_rival_caveat(remedy, queued.ahead, (), "room")
+        return _with_rival_caveat(remedy, queued.ahead, (), "free capacity")
     return (
         remedy
         if remedy.kind == Fix.WAIT_FOR_JOBS

@@ -63,7 +63,7 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         if view.pods_need_each_other:  # the other Pods do no work without these
             by_job[job] = list(view.bound)
         elif view.pods_need_each_other is None:
-            rest = ("; all ", f"{len(view.bound)} Pods of ", job, " stop if they need each other")
+            rest = (f" (all {len(view.bound)} Pods of ", job, " stop if they need each other)")
             remedy = replace(remedy, phrase=(*remedy.phrase, *rest))
     loses = (
         replace(loss_if_stopped(case, job.subject, pods), is_final=_is_final(case, remedy, job, pods))

@@ -333,10 +333,10 @@ def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]
     old_values = {path: value_at(restored, path) for path in _changes_by_field(changes)}
     resets = join_phrases((_describe_reset(ref, path, old) for path, old in old_values.items()), ", and ")
     if any(field_name(path).startswith(traits.immutable) for path in old_values):
-        warning = "; save its data first" if traits.has_data else ""
+        warning = " (save its data first)" if traits.has_data else ""
         return remedy(
             kind=Fix.UNDO_PROTECTION,
-            phrase=(*resets, f", for which it must be deleted and created again{warning}"),
+            phrase=(*resets, f", which requires deleting it and creating it again{warning}"),
             edits=() if traits.has_data else _replacing_edits(today, changes),
         )
     may_be_frozen = value_at(today, ("spec", traits.frozen_by)) is not None
@@ -359,8 +359,10 @@ def _remedy_for_deletion(today: Manifest | None, changes: Sequence[Change]) -> R
     if traits_of(changes[0].kind).has_data:
         if today is None or not value_at(today, DELETION_MARK):
             return remedy(phrase=("restore ", ref, " with its data"))
-        return remedy(phrase=("save the data of ", ref, " before its deletion ends, and then restore it"))
-    when = "" if today is None else ", once its deletion has ended"
+        return remedy(
+            phrase=("save the data of ", ref, " before its deletion completes, and then restore it")
+        )
+    when = "" if today is None else ", once its deletion is complete"
     return remedy(phrase=("create ", ref, f" again as it was{when}"), edits=_replacing_edits(today, changes))
 
 

@@ -36,8 +36,8 @@ from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy
 
 _MOST_SETS_TESTED: Final = 8
-_OWN_PODS: Final = "wait until its own terminating Pods have ended"
-_IN_TURN: Final = "wait: its Pods can run in turn, as those that run now end"
+_OWN_PODS: Final = "wait until its own terminating Pods are gone"
+_IN_TURN: Final = "wait for its running Pods to finish, so that the others can run in turn"
 
 
 def search_wait_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:

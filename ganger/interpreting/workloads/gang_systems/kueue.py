@@ -116,8 +116,8 @@ class Kueue(GangSystemAdapter):
         if not reason.startswith(DEACTIVATED):
             return ""
         if reason == TIME_EXCEEDED:
-            return f"Kueue does not try it again: {MORE_TIME_ADVICE}"
-        return f"Kueue does not try it again: set spec.active of Workload {name} to true"
+            return MORE_TIME_ADVICE
+        return f"set spec.active of Workload {name} to true"
 
     def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
         workload = msgspec.convert(body, _KueueWorkload)

@@ -39,15 +39,13 @@ class MissingQuota(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The shortage as a clause: `its queue can get at most 4 nvidia.com/gpu, it requests 6`."""
+        """The shortage as a clause: `it needs 6 nvidia.com/gpu, and its queue allows 4`."""
         if self.quota is None:
-            return (
-                f"quota for {self.resource} is in use, "
-                f"{format_amount(self.resource, self.missing)} more needed"
-            )
+            missing = format_amount(self.resource, self.missing)
+            return f"it needs {missing} more {self.resource} than its queue has free"
         requested = format_amount(self.resource, self.quota + self.missing)
         most = format_amount(self.resource, self.quota)
-        return f"its queue can get at most {most} {self.resource}, it requests {requested}"
+        return f"it needs {requested} {self.resource}, and its queue allows {most}"
 
     @property
     def remedy_text(self) -> str:
@@ -64,7 +62,7 @@ def parse_missing_quota(message: str) -> list[MissingQuota]:
 def quota_clauses(lacking: Sequence[MissingQuota]) -> list[str]:
     """Return a clause for each quota shortage, with its flavor if several flavors are short."""
     several = len({each.flavor for each in lacking}) > 1
-    return [f"in flavor {each.flavor}, {each.text}" if several else each.text for each in lacking]
+    return [f"{each.text} in flavor {each.flavor}" if several else each.text for each in lacking]
 
 
 def quota_remedies(lacking: Sequence[MissingQuota]) -> list[str]:

@@ -84,7 +84,7 @@ class Volcano(GangSystemAdapter):
     schedulers = frozenset({_SCHEDULER})
     has_queues = True
     not_admitted = "not admitted to its queue"
-    lets_go = "Volcano lets it into its queue"
+    lets_go = "Volcano admits it"
     vague = re.compile(r"^(?!.*Origin reason).*(pod group is (not )?ready|can possibly be assigned to)", re.S)
 
     def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:

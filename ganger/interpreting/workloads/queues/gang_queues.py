@@ -44,10 +44,6 @@ class GangQueueReader(ABC):
     ) -> QueuedGang:
         """Return a copy of the gang, completed with the scheduler-specific fields of its PodGroup."""
 
-    @abstractmethod
-    def describe_assumed_config(self, tree: GangQueues) -> str:
-        """Return a clause on the configuration that its scheduler is assumed to have."""
-
     def counted_requests(
         self, state: State, pods: Sequence[Pod], manifests_at: ManifestsAt
     ) -> tuple[dict[str, ByResource], bool]:

@@ -15,7 +15,7 @@ from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.gpus.cards import CARD
 from ganger.interpreting.gpus.fractions import GpuFraction, parse_gpu_fraction
-from ganger.interpreting.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang
+from ganger.interpreting.quota.gang_queues import ByResource, GangQueue, QueuedGang
 from ganger.interpreting.quota.kai import GPU, is_preemptible
 from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.interpreting.workloads.queues.gang_queues import GangQueueReader
@@ -34,7 +34,7 @@ UNITS: Final = {GPU: 1000, CPU: 1, MEMORY: 10**6}
 NODE_POOL: Final = "kai.scheduler/node-pool"
 """A shard of KAI's scheduler sees only the objects that have its value in this label."""
 NO_QUEUE: Final = "QueueDoesNotExist"
-NO_PAST_USE: Final = "KAI has its default configuration, without time-based fair share"
+NO_PAST_USE: Final = "ganger assumes that KAI does not use time-based fair share, which is off by default"
 
 _UNLIMITED: Final = -1
 _MIG: Final = re.compile(r"nvidia\.com/mig-([0-9]+)g\.[0-9]+gb")
@@ -111,9 +111,6 @@ class KaiQueueReader(GangQueueReader):
             started=_parse_time_or_zero(notes.get(KAI_LAST_START)),
             delayed_until=waits_since + delay // 1000 if delay > 0 else 0,
         )
-
-    def describe_assumed_config(self, tree: GangQueues) -> str:
-        return "KAI has its default configuration, with one pool of nodes"
 
     def counted_requests(
         self, state: State, pods: Sequence[Pod], manifests_at: ManifestsAt

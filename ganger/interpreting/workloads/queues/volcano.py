@@ -7,14 +7,18 @@ import msgspec
 
 from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts
 from ganger.domain.state.state import State
-from ganger.interpreting.quota.gang_queues import GangQueue, GangQueues, QueuedGang
-from ganger.interpreting.quota.volcano import PENDING, uses_capacity_plugin
+from ganger.interpreting.quota.gang_queues import GangQueue, QueuedGang
+from ganger.interpreting.quota.volcano import PENDING
 from ganger.interpreting.workloads.gang_systems.volcano import filter_pod_requests
 from ganger.interpreting.workloads.queues.gang_queues import GangQueueReader
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP, VOLCANO_QUEUE
 from ganger.interpreting.workloads.trimming.trimmed_objects import Quantity, Trimmed
 
 DEFAULT_QUEUE: Final = "default"
+
+CAPACITY_ASSUMPTION: Final = (
+    "ganger assumes that Volcano runs the plugin capacity, because a Queue has a parent or spec.deserved"
+)
 
 
 class _VolcanoGuarantee(Trimmed):
@@ -68,11 +72,6 @@ class VolcanoQueueReader(GangQueueReader):
             minimum=_parse_amounts(manifest.get("spec", {}).get("minResources", {})),
             phase=manifest.get("status", {}).get("phase") or PENDING,
         )
-
-    def describe_assumed_config(self, tree: GangQueues) -> str:
-        if uses_capacity_plugin(tree):
-            return "Volcano runs the plugin capacity, since a Queue has a parent or spec.deserved"
-        return "Volcano has its default configuration: the plugin proportion, and no reclaim"
 
 
 def _parse_amounts(quantities: Mapping[str, Quantity]) -> dict[str, int]:

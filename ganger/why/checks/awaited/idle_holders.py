@@ -26,7 +26,7 @@ def why_job_wants_no_pods(case: Case) -> str:
     if facts is None or any(map(is_active, case.job.pods)):
         return ""
     if end := facts.succeeded or facts.failed:
-        return "has ended" if case.now - end.since >= CLEANUP_US else ""
+        return "has finished" if case.now - end.since >= CLEANUP_US else ""
     if facts.zero and not case.job.wanted:
         return "is scaled to zero"
     if facts.suspended and not is_suspended_by_queue(case, case.job.parts[0]):

@@ -75,10 +75,10 @@ def describe_wait(
     """Return the advice to wait. The `awaited` jobs are an example, unless no other `ending` job would do."""
     names = join_first_few((job,) for job in awaited)
     if _are_all_required(awaited, ending, is_enough):
-        return ("wait for the end of ", *names)
+        return ("wait for ", *names, " to finish")
     if len(awaited) == 1:
-        return ("wait until running jobs end, for example ", *names)
-    return (f"wait until running jobs end, for example these {len(awaited)}: ", *names)
+        return ("wait for running jobs to finish, for example ", *names)
+    return (f"wait for running jobs to finish, for example these {len(awaited)}: ", *names)
 
 
 def _are_all_required(

@@ -73,7 +73,7 @@ def deletion_of_all(stalled: Sequence[StalledJob]) -> Remedy | None:
     deletions = [each.deletion for each in stalled if each.deletion]
     if not deletions or len(deletions) < len(stalled):
         return None
-    effects = dict.fromkeys(f"; {each.after_deletion}" for each in stalled if each.after_deletion)
+    effects = dict.fromkeys(f" ({each.after_deletion})" for each in stalled if each.after_deletion)
     conditions = dict.fromkeys(f", if {each.condition}" for each in stalled if each.condition)
     return Remedy(
         kind=Fix.DELETE if any(each.kind == Fix.DELETE for each in deletions) else Fix.DELETE_OBJECT,
@@ -151,7 +151,7 @@ def _diagnose_ownerless_workload(case: Case) -> StalledJob | None:
         return None
     inquiry = Remedy(
         kind=Fix.REPAIR_OTHER_JOB,
-        phrase=("find out who has created ", workload, ", and whether it is still needed"),
+        phrase=("find out who created ", workload, ", and whether it is still needed"),
         subjects=(workload.subject,),
     )
     return StalledJob(case.ref, (workload, " has no owner and no Pods"), None, inquiry)
@@ -190,7 +190,7 @@ def _diagnose_leftover_workload(case: Case, workload: Ref, clause: Phrase) -> St
     """Return the StalledJob for a Workload that Kueue should have cleaned up, with remedies."""
     inquiry = check_program_runs_remedy(case, KUEUE)
     if "deletionTimestamp" in (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"]:
-        return StalledJob(case.ref, (*clause, "; its deletion waits for a finalizer"), None, inquiry)
+        return StalledJob(case.ref, (*clause, ", and its deletion is waiting for a finalizer"), None, inquiry)
     return StalledJob(case.ref, clause, _delete_workload_remedy(workload), inquiry)
 
 
@@ -304,14 +304,14 @@ def describe_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
     deletion = None if may_work else _delete_job_remedy(case, does_no_work=is_deadlock)
     if limit := describe_job_time_limit(case):
-        why += f"; it stays until {limit}"
+        why += f" (it stays until {limit})"
     return StalledJob(ref, (ref, " cannot start", Private(ref, f": {why}", "")), deletion, inquiry)
 
 
 def _ask_why_remedy(ref: Ref, trouble: str) -> Remedy:
     return Remedy(
         kind=Fix.REPAIR_OTHER_JOB,
-        phrase=("find out why ", ref, f" {trouble}, and have it corrected"),
+        phrase=("find out why ", ref, f" {trouble}, and get it fixed"),
         subjects=(ref.subject,),
         commands=(ganger_why_command(ref),),
         is_exact_repair=True,

@@ -27,6 +27,7 @@ def deadlock_finding(
     `needs` describes what the job lacks, and `theirs` what the rivals use.
     """
     names = join_first_few((each.ref,) for each in rivals)
+    use, their = by_count(len(rivals), "uses", "use"), by_count(len(rivals), "its", "their")
     return Finding(
         code=code,
         status=Effect.BLOCKS,
@@ -34,12 +35,14 @@ def deadlock_finding(
         members=tuple(refs_in([(job, *names)])),
         clauses=(
             (job, *needs),
-            (*names, f" {by_count(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either"),
-            ("no job can end if its Pods wait for each other",),
+            (*names, f" {use} {theirs} and cannot start all {their} Pods either"),
+            ("none of these jobs can finish if its Pods wait for each other",),
         ),
         remedies=(
             _delete_victims_remedy(victims),
-            *untested_remedy(Fix.USE_GANGS, "schedule these jobs as gangs, so that none starts in part"),
+            *untested_remedy(
+                Fix.USE_GANGS, "schedule these jobs as gangs, so that each starts with all its Pods or none"
+            ),
         ),
     )
 
@@ -67,7 +70,7 @@ def is_idle_until_all_pods_run(job: JobView) -> bool:
 def _delete_victims_remedy(victims: Sequence[JobView]) -> Remedy:
     unread = (job for job in victims if not job.parts or job.parts[0].manifest is None)
     remedy = delete_jobs_remedy(victims, (DeleteObject("Pod", pod.key) for job in unread for pod in job.pods))
-    then = ", and submit again when this job has ended"
+    then = f", and submit {by_count(len(victims), 'it', 'them')} again when this job has finished"
     if any(job.ref.kind == "StatefulSet" for job in victims):  # it may also be a service with lone replicas
         then = ", if its Pods do no work without the missing ones"
     return structs.replace(remedy, phrase=(*remedy.phrase, then), stops_no_work=True)

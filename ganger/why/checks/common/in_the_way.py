@@ -30,7 +30,7 @@ class Obstacle(NamedTuple):
         """Return the first cure of the cause, if it has one, and the command for the whole answer."""
         commands: tuple[str, ...] = (ganger_why_command(self.ref),)
         if not self.cause.remedies:
-            return Remedy(kind=kind, phrase=("find out what stops ", self.ref), commands=commands)
+            return Remedy(kind=kind, phrase=("find out why ", self.ref, " is not running"), commands=commands)
         cure = self.cause.remedies[0]
         if not cure.edits:  # the command of an edit is shown only with the result of its test
             commands = (*cure.commands, *commands)

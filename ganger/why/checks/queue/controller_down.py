@@ -41,7 +41,7 @@ class QueueControllerDownCheck(Check):
                 yield Finding(
                     code=self.codes[0],
                     status=Effect.BLOCKS,
-                    summary=(f"{program.name} does not run",),
+                    summary=(f"{program.name} is not running",),
                     clauses=(outage.clause,),
                     remedies=(replace(outage.remedy, is_exact_repair=True),),
                     results_from=(Code.QUEUE_DEACTIVATED,),  # such a job would not start with it either

@@ -1,10 +1,11 @@
 """A gang that a Queue of Volcano or KAI gates, as the objects show.
 
-The configuration of their schedulers is not in the objects. So a finding states what it assumes.
+The configuration of their schedulers is not in the objects. So a finding states what it assumes, if another
+configuration would change it.
 """
 
 from abc import abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 from typing import ClassVar, Final
 
@@ -109,16 +110,19 @@ class GangQueueCheck(Check):
         if name is None:
             return
         if name in tree.problems or name in tree.queues:
-            cycle = f"it is its own ancestor ({', '.join(each.name for each in tree.path_to_root(name))})"
+            cycle = f"its ancestors are {', '.join(each.name for each in tree.path_to_root(name))}"
+            trouble = " has an invalid value" if name in tree.problems else " is its own ancestor"
             yield Finding(
                 code=UNREADABLE,
                 status=Effect.UNKNOWN,
-                summary=("ganger cannot evaluate its queue",),
-                clauses=((queue_ref(name), f": {tree.problems.get(name, cycle)}"),),
+                summary=("ganger cannot check its quota, because ", queue_ref(name), trouble),
+                clauses=((tree.problems.get(name, cycle),),),
                 not_judged=("Queue",),
             )
         elif not name:
-            yield self.unusable_queue_finding(("its PodGroup names no queue",), ("name a queue",))
+            yield self.unusable_queue_finding(
+                ("its PodGroup names no Queue",), ("submit it again with the name of a Queue",)
+            )
         elif not chain:
             leaves = [each for each in sorted(tree.queues) if not tree.children(each)]
             remedy: Phrase = ("create ", queue_ref(name))
@@ -130,7 +134,8 @@ class GangQueueCheck(Check):
             finding = self.unusable_queue_finding((queue_ref(name), " does not exist"), remedy)
             yield replace(finding, absent=(f"Queue {name}",))
         else:
-            why = (queue_ref(name), f", the parent of {chain[-1].name}, does not exist")
+            child = f"its Queue {gang.queue}" if len(chain) == 1 else f"Queue {chain[-1].name}"
+            why = (queue_ref(name), f", the parent of {child}, does not exist")
             finding = self.unusable_queue_finding(why, ("create ", queue_ref(name)))
             yield replace(finding, absent=(f"Queue {name}",))
 
@@ -138,15 +143,19 @@ class GangQueueCheck(Check):
         return Finding(
             code=Code.QUEUE_UNUSABLE,
             status=Effect.BLOCKS,
-            summary=(f"{self.reader.system} keeps it waiting",),
-            clauses=(why,),
+            summary=why,
             remedies=(Remedy(kind=Fix.CHANGE_QUEUE, phrase=remedy, commands=commands),),
         )
 
     def non_leaf_queue_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         if children := tree.children(gang.queue):
-            why = (queue_ref(gang.queue), " has queues below it, and only a queue without any takes jobs")
-            yield self.unusable_queue_finding(why, (_choice_of_queues("use a queue below it", children),))
+            why = (
+                queue_ref(gang.queue),
+                f" has child Queues, and {self.reader.system} accepts jobs only in leaf Queues",
+            )
+            yield self.unusable_queue_finding(
+                why, (_choice_of_queues("use one of its child Queues", children),)
+            )
 
     def over_limit_findings(
         self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[QuotaOverrun]
@@ -161,7 +170,9 @@ class GangQueueCheck(Check):
         ancestors = dict.fromkeys(
             over.queue for over in named if over.queue != gang.queue and over.rule not in _OF_CLUSTER
         )
-        clauses: list[Phrase] = [(queue_ref(name), f" is above its queue {gang.queue}") for name in ancestors]
+        clauses: list[Phrase] = [
+            (queue_ref(name), f" is an ancestor of its Queue {gang.queue}") for name in ancestors
+        ]
         remedies: list[Remedy] = []
         for over in overruns:
             remedies += self.lift_limit_remedies(case, tree, gang, over)
@@ -169,7 +180,7 @@ class GangQueueCheck(Check):
             code=Code.QUEUE_OVER_LIMIT,
             status=Effect.BLOCKS,
             summary=(),
-            clauses=(*clauses, (f"assumed: {self.reader.describe_assumed_config(tree)}",)),
+            clauses=(*clauses, *self.assumptions_behind(gang, named)),
             remedies=tuple({each.phrase: each for each in remedies}.values()),
             never=any(over.asked > over.limit and over.rule not in _CHANGING for over in overruns),
         )
@@ -182,7 +193,7 @@ class GangQueueCheck(Check):
             room[Horizon.IF_EMPTY] = over.limit - own
         owner: Phrase = (f"{self.reader.system}'s ", queue_ref(over.queue))
         if over.rule in _OF_CLUSTER:
-            owner = (f"by {self.reader.system}'s count, the cluster",)
+            owner = (f"{self.reader.system}'s cluster-wide limit",)
         return QuotaRow(
             owner=owner,
             resource=over.resource,
@@ -195,6 +206,10 @@ class GangQueueCheck(Check):
             rule=self.describe_rule(tree, over),
             holders=_find_holders(case, gang, over),
         )
+
+    def assumptions_behind(self, gang: QueuedGang, overruns: Sequence[QuotaOverrun]) -> Iterable[Phrase]:
+        """Return a clause for each assumed setting of the scheduler on which the `overruns` depend."""
+        return ()
 
     @abstractmethod
     def describe_rule(self, tree: GangQueues, over: QuotaOverrun) -> Phrase:

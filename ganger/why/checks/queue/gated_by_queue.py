@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
@@ -14,6 +14,7 @@ from ganger.interpreting.workloads.gang_systems.missing_quota import (
     quota_clauses,
     quota_remedies,
 )
+from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.retries import was_rejected_by_check
@@ -62,13 +63,13 @@ class QueueMessageCheck(Check):
             and unit.reported.gang_system is not None
             and not unit.reported.admitted
         ):
-            yield _quota_or_capacity_finding(unit, unit.reported.gang_system)
+            yield _quota_or_capacity_finding(case, unit, unit.reported.gang_system)
         elif unit.reported.gating_system is not None:
             yield _gated_by_queue_finding(case, unit, unit.reported.gating_system)
         elif (
             unit.entity is not None and unit.reported.gang_system is not None and _message_blames_quota(unit)
         ):
-            yield _over_quota_finding(unit, unit.reported.gang_system)
+            yield _over_quota_finding(case, unit, unit.reported.gang_system)
 
 
 def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
@@ -76,37 +77,42 @@ def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystem
     if unit.reported.admitted:
         if (outside := _incomplete_slice_finding(case, unit)) is not None:
             return outside
-        released = f"it is admitted, but {name} has not released its Pods yet"
-        return _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_RELEASED, released, Effect.WAITS)
+        released = f"{name} has admitted it, but has not released its Pods yet"
+        return _waits_in_queue_finding(unit, Code.QUEUE_NOT_RELEASED, released, Effect.WAITS)
     if (
         group is not None
         and refusal is not None
         and (to_do := system.reactivation_advice(group.name, refusal.words.reason))
     ):
-        return _waits_in_queue_finding(unit, system, Code.QUEUE_DEACTIVATED, to_do)
+        found = _waits_in_queue_finding(
+            unit, Code.QUEUE_DEACTIVATED, f"its Workload is deactivated, so {name} will not retry it"
+        )
+        return replace(found, clauses=((f"to run it, {to_do}",),))
     if _message_blames_quota(unit):
-        return _over_quota_finding(unit, system)
+        return _over_quota_finding(case, unit, system)
     if unit.reported.waits_for_capacity:
         found = _waits_in_queue_finding(
             unit,
-            system,
             Code.QUEUE_NOT_ADMITTED,
-            f"{name} found too little free capacity in the cluster",
+            f"{name} has not admitted it, because it found too little free capacity in the cluster",
             Effect.WAITS,
         )
-        return replace(found, clauses=(*found.clauses, *borrowing_queue_clauses(case)))
-    why = f"it goes on when {system.lets_go}" if _last_refusal_message(unit) else f"{name} has not said why"
+        return replace(found, clauses=borrowing_queue_clauses(case))
+    why = f"{name} has not admitted it to {_name_of_queue(case, unit)}"
     if is_reason_forbidden(case, Stage.QUEUE):
-        why = f"{name} gives its reason in a Workload, which you may not list"
+        why += ", and gives its reason in a Workload, which you may not list"
+    elif not _last_refusal_message(unit):
+        why += ", and has not said why"
     if (quorum := unit.logged_analysis.quorum) is not None and 0 < quorum.created < quorum.min_count:
-        why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
-        return replace(
-            _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_ADMITTED, why),
-            summary=("it has too few Pods",),
+        exist = (
+            f"{quorum.created} of its {quorum.min_count} Pods {by_count(quorum.created, 'exists', 'exist')}"
+        )
+        return _waits_in_queue_finding(
+            unit, Code.QUEUE_NOT_ADMITTED, f"only {exist}, and {name} waits for all of them"
         )
     if unit.is_fork and system.schedules and not _last_refusal_message(unit):
-        return _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
-    return replace(_waits_in_queue_finding(unit, system, Code.QUEUE_NOT_ADMITTED, why), is_unmodelled=True)
+        return _waits_in_queue_finding(unit, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
+    return replace(_waits_in_queue_finding(unit, Code.QUEUE_NOT_ADMITTED, why), is_unmodelled=True)
 
 
 def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | None:
@@ -121,20 +127,13 @@ def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | Non
             continue
         if 0 < sum(bool(pod.spec.gates) for pod in unit.pods) <= count % size:
             name = f"pod set {pod_set.get('name', 'main')}"
+            pods, whole = count_noun(count, "Pod"), count - count % size
             change = f"make the number of Pods in {name} a multiple of kueue.x-k8s.io/podset-slice-size"
             return Finding(
                 code=Code.QUEUE_NOT_RELEASED,
                 status=Effect.BLOCKS,
-                summary=("Kueue has admitted it, but does not release all its Pods",),
-                clauses=(
-                    (
-                        (
-                            f"{name} has {count_noun(count, 'Pod')}, "
-                            f"which is no multiple of its slice size {size}"
-                        ),
-                    ),
-                    (f"Kueue places whole slices only, which cover {count - count % size} of {count}",),
-                ),
+                summary=(f"{name} has {pods}, which is not a multiple of its slice size {size}",),
+                clauses=((f"Kueue has admitted it, but releases only whole slices ({whole} of {pods})",),),
                 remedies=(Remedy(kind=Fix.CHANGE_TEMPLATE, phrase=(f"{change}, and submit it again",)),),
             )
     return None
@@ -152,43 +151,51 @@ def _message_blames_quota(unit: SchedulingUnit) -> bool:
     return CauseKind.QUOTA in causes_in_messages([_last_refusal_message(unit)])
 
 
-def _quota_or_capacity_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
+def _quota_or_capacity_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
     """Return the finding for Volcano's quota message, which can also mean that the cluster is full.
 
     Used when the Queue objects do not explain the message. No test can then show whether a change lifts the
     refusal, so in a what-if the finding is "cannot tell".
     """
-    found = _over_quota_finding(unit, system)
+    found = _over_quota_finding(case, unit, system)
     if unit.is_fork:
         return replace(found, code=Code.QUEUE_NOT_JUDGED, status=Effect.UNKNOWN)
     return replace(
-        found, clauses=(*found.clauses, ("it also says so if the cluster is too small or too full",))
+        found, clauses=(*found.clauses, ("it reports the same if the cluster is too small or too full",))
     )
 
 
-def _over_quota_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
+def _over_quota_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
     found = _waits_in_queue_finding(
-        unit, system, Code.QUEUE_QUOTA_EXCEEDED, f"{system.system} says that its queue lacks quota"
+        unit,
+        Code.QUEUE_QUOTA_EXCEEDED,
+        f"{system.system} reports too little quota in {_name_of_queue(case, unit)}",
     )
     if not (lacking := parse_missing_quota(_last_refusal_message(unit))):
         return replace(found, is_unmodelled=True)
+    summary, *clauses = ((each,) for each in quota_clauses(lacking))
     return replace(
         found,
         never=all(each.quota is not None for each in lacking),
         is_unmodelled=any(each.quota is None for each in lacking),
-        summary=("its queue lacks quota",),
-        clauses=tuple((clause,) for clause in quota_clauses(lacking)),
+        summary=summary,
+        clauses=tuple(clauses),
         remedies=tuple(Remedy(kind=Fix.RAISE_QUOTA, phrase=(each,)) for each in quota_remedies(lacking)),
     )
 
 
+def _name_of_queue(case: Case, unit: SchedulingUnit) -> str:
+    """Return `Queue research` or `LocalQueue gpu` as the gang's own object names it; else `its queue`."""
+    if name := (stored_workload_manifest(case) or {}).get("spec", {}).get("queueName"):
+        return f"LocalQueue {name}"
+    for kind in (VOLCANO_POD_GROUP, KAI_POD_GROUP):
+        manifest = None if unit.group is None else case.get(kind, unit.group.name)
+        if name := (manifest or {}).get("spec", {}).get("queue"):
+            return f"Queue {name}"
+    return "its queue"
+
+
 def _waits_in_queue_finding(
-    unit: SchedulingUnit, system: GangSystemAdapter, code: str, why: str, status: Effect = Effect.BLOCKS
+    unit: SchedulingUnit, code: str, summary: str, status: Effect = Effect.BLOCKS
 ) -> Finding:
-    return Finding(
-        code=code,
-        status=status,
-        summary=(f"{system.system} keeps it waiting",),
-        clauses=((why,),),
-        said=unit.reported.refusal_quote,
-    )
+    return Finding(code=code, status=status, summary=(summary,), said=unit.reported.refusal_quote)

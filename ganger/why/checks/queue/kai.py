@@ -86,14 +86,17 @@ class KaiQueueCheck(GangQueueCheck):
     def _no_parent_finding(self, case: Case, gang: QueuedGang) -> Finding:
         queue = queue_ref(gang.queue)
         finding = self.unusable_queue_finding(
-            (queue, " has no parent, and KAI before 0.13 skips the jobs of such a Queue"),
+            (queue, " has no parent, which probably makes KAI skip its jobs"),
             ("if KAI is older than 0.13, set spec.parentQueue in ", queue),
         )
-        doubt = ("this is the likely cause: its Pods fit, and KAI's message has no reason",)
+        clauses = (
+            ("KAI before 0.13 skips the jobs of a Queue without a parent",),
+            ("its Pods fit, and KAI's message gives no reason",),
+        )
         read_log = read_program_log_remedy(case, component_for_stage(case, Stage.SCHEDULING))
         return replace(
             finding,
-            clauses=(*finding.clauses, doubt),
+            clauses=clauses,
             remedies=(*finding.remedies, read_log),
             is_unmodelled=True,
         )
@@ -101,23 +104,22 @@ class KaiQueueCheck(GangQueueCheck):
     def _node_pool_mismatch_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         other = next((each for each in tree.path_to_root(gang.queue) if each.pool != gang.pool), None)
         if other is not None:
-            has = (
-                f" has {describe_pool_label(other.pool)}, "
-                f"and the PodGroup has {describe_pool_label(gang.pool)}"
+            label = describe_pool_label(other.pool)
+            why = (
+                queue_ref(other.name),
+                f" has {label}, but the job's PodGroup has {describe_pool_label(gang.pool)}",
             )
-            why = (queue_ref(other.name), f"{has}; a shard of KAI sees only the queues of its own pool")
+            remedy: Phrase = ("put ", queue_ref(other.name), " in the same node pool as its child Queues")
             if other.name == gang.queue:
-                yield self.unusable_queue_finding(
-                    why, (f"submit it again, with {describe_pool_label(other.pool)} on its Pods",)
-                )
-            else:
-                yield self.unusable_queue_finding(
-                    why, ("put ", queue_ref(other.name), " in the pool of the queues below it")
-                )
+                remedy = (f"submit it again, with {label} on its Pods",)
+            shards = ("a shard of KAI sees only the Queues of its own node pool",)
+            yield replace(self.unusable_queue_finding(why, remedy), clauses=(shards,))
 
     def describe_rule(self, tree: GangQueues, over: QuotaOverrun) -> Phrase:
-        only = "for jobs that are not preemptible, like this one, " if over.rule == QUOTA else ""
-        return (f"{only}the Queue's spec.resources.{over.resource}.{over.rule}",)
+        field = f"the Queue's spec.resources.{over.resource}.{over.rule}"
+        return (
+            f"it is not preemptible, so it must stay within {field}, which" if over.rule == QUOTA else field,
+        )
 
     def lift_limit_remedies(
         self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
@@ -129,7 +131,9 @@ class KaiQueueCheck(GangQueueCheck):
         )
         yield from reclaim.smaller_gang_remedies()
         if over.rule == QUOTA:
-            how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"
+            how = (
+                f"set its preemptibility, or leave that unset and use a priority below {NOT_PREEMPTIBLE_FROM}"
+            )
             yield Remedy(kind=Fix.MAKE_PREEMPTIBLE, phrase=(f"make it preemptible: {how}",))
 
 
@@ -223,10 +227,8 @@ class ReclaimAnalysis:
         ):
             return
         if now := self.victims_at_time(self.case.now):
-            may = ("by its default rules KAI may evict ", *_list_victim_jobs(now))
-            yield _unknown_reclaim_finding(
-                (*may, "; time-based fair share or its configuration may forbid that")
-            )
+            may = ("by its default rules, KAI may evict ", *_list_victim_jobs(now))
+            yield _unknown_reclaim_finding(may, ("time-based fair share or another setting may forbid that",))
         elif later := self.victims_at_time(LATEST):
             yield self._delayed_reclaim_finding(later)
         elif self.shares.doubts:
@@ -235,22 +237,27 @@ class ReclaimAnalysis:
             yield from self._fair_share_findings(others)
 
     def _delayed_reclaim_finding(self, victims: Sequence[KaiVictim]) -> Finding:
-        clauses: list[Phrase] = []
+        delays: dict[int, Phrase] = {}
         if (until := self.gang.delayed_until) > self.case.now:
-            clauses.append((f"its preemptionDelay lets it evict nothing before {rfc3339(until)}",))
+            delays[until] = (
+                f"its preemptionDelay keeps KAI from evicting other jobs for it until {rfc3339(until)}",
+            )
         if protected := [each for each in victims if each.until > self.case.now]:
             end = max(each.until for each in protected)
             field = "preempt" if protected[0].gang.queue == self.gang.queue else "reclaim"
-            clauses.append(
-                (f"{field}MinRuntime protects ", *_list_victim_jobs(protected), f" until {rfc3339(end)}")
+            delays[end] = (
+                f"KAI's {field}MinRuntime protects ",
+                *_list_victim_jobs(protected),
+                f" from eviction until {rfc3339(end)}",
             )
             until = max(until, end)
+        summary = delays.pop(until, ("KAI may not evict other jobs for it yet",))
         wait = Remedy(kind=Fix.WAIT, phrase=(f"wait until {rfc3339(until)}",))
         remedies = [_with_kai_victims_deleted(wait, victims)]
         if not protected:
-            how = "remove its delay (the annotation kai.scheduler/preemption-delay), and submit it again"
+            how = "remove the annotation kai.scheduler/preemption-delay, and submit it again"
             remedies.append(_with_kai_victims_deleted(Remedy(kind=Fix.RESUBMIT, phrase=(how,)), victims))
-        return _no_reclaim_finding("yet", clauses, remedies)
+        return _no_reclaim_finding(summary, delays.values(), remedies)
 
     def _fair_share_findings(self, others: Sequence[KaiVictim]) -> Iterator[Finding]:
         tree, gang = self.tree, self.gang
@@ -271,19 +278,23 @@ class ReclaimAnalysis:
         is_lent = any(use[each.name] > each.quota.get(name, use[each.name]) for each in givers)
         if over is not None and is_lent:
             share, total = (amount_text(name, each) for each in (over.limit, self.shares.total[name]))
-            has = f" has a fair share of {share} of {total} {name}; with this job it would use "
-            why: Phrase = (queue_ref(gang.queue), has + amount_text(name, over.used + over.asked))
+            would_use = amount_text(name, over.used + over.asked)
+            why: Phrase = (
+                queue_ref(gang.queue),
+                f" would then use {would_use} {name}, and its fair share is {share} of {total}",
+            )
         elif not is_lent:
             why = (f"the other Queues are within their quota of {name}",)
         elif self._cluster_shortage.get(name, 0) > 0:
-            why = ("the fair shares let it take too little from other Queues",)
+            why = (f"the fair shares let it take too little {name} from other Queues",)
         else:
             return  # which victims leave room in one piece is for KAI's search to decide
-        clauses = (why, uses, (f"assumed: {NO_PAST_USE}",)) if is_lent else (why,)
-        found = _no_reclaim_finding(
-            "", clauses, (*self._raise_quota_remedies(), *self.smaller_gang_remedies()) if is_lent else ()
-        )
-        yield found if is_lent else replace(found, results_from=(Stage.SCHEDULING,))
+        summary = ("KAI will not evict other jobs for it, because ", *why)
+        if is_lent:
+            remedies = (*self._raise_quota_remedies(), *self.smaller_gang_remedies())
+            yield _no_reclaim_finding(summary, (uses, (NO_PAST_USE,)), remedies)
+        else:
+            yield replace(_no_reclaim_finding(summary, (), ()), results_from=(Stage.SCHEDULING,))
 
     def _describe_queue_usage(self, queue: str, resource: str) -> Phrase:
         figures = queue_usage(self.tree, queue), self.shares.of[queue]
@@ -341,7 +352,7 @@ class ReclaimAnalysis:
             ) is None:
                 return
             where = f"the annotation {KAI_MINIMUM}" if case.ref.kind == "Job" else "its minimum"
-            phrase = (*remedy.phrase[:3], f", and {where} too, and submit it again")
+            phrase = (*remedy.phrase[:3], f", lower {where} to match, and submit it again")
             remedy = replace(remedy, phrase=phrase, commands=())
         yield _with_kai_victims_deleted(
             replace(remedy, edits=(edit, *remedy.edits)), self._victims_for_gang_size(size) or ()
@@ -374,19 +385,19 @@ def _list_victim_jobs(victims: Iterable[KaiVictim]) -> Phrase:
     return join_first_few((Ref.parse(job),) for job in sorted({each.gang.job for each in victims}))
 
 
-def _no_reclaim_finding(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> Finding:
+def _no_reclaim_finding(summary: Phrase, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> Finding:
     return Finding(
         code=Code.QUEUE_NO_RECLAIM,
         status=Effect.BLOCKS,
-        summary=(f"KAI may not reclaim resources for it {when}".strip(),),
+        summary=summary,
         clauses=tuple(clauses),
         remedies=tuple(remedies),
     )
 
 
-def _unknown_reclaim_finding(why: Phrase) -> Finding:
-    summary = ("cannot tell whether KAI will reclaim resources for it",)
-    return Finding(code=Code.QUEUE_NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=(why,))
+def _unknown_reclaim_finding(*clauses: Phrase) -> Finding:
+    summary = ("ganger cannot tell whether KAI will evict other jobs for it",)
+    return Finding(code=Code.QUEUE_NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=clauses)
 
 
 def _seems_skipped_without_parent(case: Case, tree: GangQueues, gang: QueuedGang) -> bool:

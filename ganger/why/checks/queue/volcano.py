@@ -21,6 +21,7 @@ from ganger.interpreting.quota.volcano import (
     OVERCOMMIT,
     PENDING,
     ROOT,
+    SHARE,
     assume_enqueued,
     exceeded_capabilities,
     exceeded_cluster_capacity,
@@ -32,7 +33,7 @@ from ganger.interpreting.quota.volcano import (
     uses_capacity_plugin,
 )
 from ganger.interpreting.workloads.jobs.owners import VOLCANO_JOB
-from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
+from ganger.interpreting.workloads.queues.volcano import CAPACITY_ASSUMPTION, VOLCANO_QUEUES
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.awaited.quota_users import should_examine_other_jobs
@@ -44,6 +45,12 @@ from ganger.why.checks.queue.gang_queues import (
     queue_ref,
     raise_queue_field_remedy,
 )
+
+_ASSUMPTIONS: Final = {
+    SHARE: "ganger assumes Volcano's default configuration (the plugin proportion, and no reclaim)",
+    OVERCOMMIT: "ganger assumes that Volcano has its default overcommit-factor of 1.2",
+}
+"""The rules that depend on Volcano's configuration. The limits in a job's own Queue do not."""
 
 _KINDS_THAT_AWAIT_ENQUEUE: Final = (
     VOLCANO_JOB,
@@ -65,9 +72,8 @@ class VolcanoQueueCheck(GangQueueCheck):
         queue = queue_ref(gang.queue)
         if (state := tree.queues[gang.queue].state) != "Open":
             command = shlex.join(("vcctl", "queue", "operate", "-a", "open", "-n", gang.queue))
-            yield self.unusable_queue_finding(
-                (queue, f" is not open: its state is {state}"), ("open ", queue), command
-            )
+            how = state.lower() if state in ("Closed", "Closing") else f"not open (its state is {state})"
+            yield self.unusable_queue_finding(("Volcano's ", queue, f" is {how}"), ("open ", queue), command)
         if uses_capacity_plugin(tree):
             yield from self.non_leaf_queue_findings(tree, gang)
         if case.original is not None:  # no Volcano has run on a copy
@@ -104,16 +110,22 @@ class VolcanoQueueCheck(GangQueueCheck):
             )
             yield ("Volcano does not reclaim by default",)
 
+    def assumptions_behind(self, gang: QueuedGang, overruns: Sequence[QuotaOverrun]) -> Iterator[Phrase]:
+        rules = {over.rule for over in overruns}
+        yield from ((text,) for rule, text in _ASSUMPTIONS.items() if rule in rules)
+        if any(over.queue != gang.queue for over in overruns):
+            yield (CAPACITY_ASSUMPTION,)
+
     def describe_rule(self, tree: GangQueues, over: QuotaOverrun) -> Phrase:
         if over.rule == OVERCOMMIT:
-            return ("the plugin overcommit counts each PodGroup that is Inqueue, and its limit",)
+            return ("the plugin overcommit also counts each PodGroup that is Inqueue, and its limit",)
         if over.rule == CLUSTER:
-            return ("the total of all nodes",)
+            return ("Volcano limits each Queue to the total of all nodes, which",)
         if over.rule == CAPABILITY:
             return ("the Queue's spec.capability",)
         if over.rule == GUARANTEES:
             return (
-                "beside what is guaranteed to ",
+                "after subtracting what is guaranteed to ",
                 *_list_siblings_with_guarantee(tree, over),
                 ", the limit",
             )
@@ -123,7 +135,10 @@ class VolcanoQueueCheck(GangQueueCheck):
             if over.resource in each.allocated or over.resource in each.pending
         }
         names = join_first_few((queue_ref(name),) for name in sorted(rivals - {over.queue}))
-        return ("the Queue's share by spec.weight", *((" beside ", *names) if names else ()))
+        return (
+            "the Queue's share by spec.weight",
+            *((", in competition with ", *names, ",") if names else ()),
+        )
 
     def lift_limit_remedies(
         self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
@@ -220,7 +235,7 @@ def with_pods_hidden_by_volcano(case: Case, findings: Sequence[Finding]) -> list
     if cause is None:
         return None
     clauses = (
-        (f"{autoscaler} adds no nodes for it: an autoscaler sees only Pods that exist",),
+        (f"{autoscaler} adds no nodes for it, because an autoscaler sees only Pods that exist",),
         ("the job gets its Pods only after Volcano enqueues it, and Volcano waits for the nodes",),
     )
     remedies = (*cause.remedies, *_cures_for_hidden_pods(case, kept))
@@ -263,7 +278,9 @@ def _is_about_size_of_cluster(case: Case, finding: Finding) -> bool:
 def _cures_for_hidden_pods(case: Case, findings: Sequence[Finding]) -> Iterator[Remedy]:
     yield Remedy(
         kind=Fix.SCALE_UP,
-        phrase=("remove enqueue from the actions in volcano-scheduler.conf; then all jobs get Pods at once",),
+        phrase=(
+            "remove enqueue from the actions in volcano-scheduler.conf, so that all jobs get Pods at once",
+        ),
     )
     are_nodes_searched = any(each.needs_change and each.stage is Stage.SCHEDULING for each in findings)
     if not are_nodes_searched:
@@ -271,5 +288,5 @@ def _cures_for_hidden_pods(case: Case, findings: Sequence[Finding]) -> Iterator[
     if _kind_of_job(case) != VOLCANO_JOB:  # its controller computes minResources, and writes it back
         yield Remedy(
             kind=Fix.CHANGE_TEMPLATE,
-            phrase=("submit it with minResources for its PodGroup that the present nodes can meet",),
+            phrase=("submit it with minResources in its PodGroup that fit on the current nodes",),
         )

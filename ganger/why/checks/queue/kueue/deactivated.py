@@ -2,13 +2,11 @@
 
 from typing import Final
 
-from msgspec.structs import replace
-
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
-from ganger.interpreting.workloads.gang_systems.kueue import MORE_TIME_ADVICE, TIME_EXCEEDED, Kueue
+from ganger.interpreting.workloads.gang_systems.kueue import MORE_TIME_ADVICE, TIME_EXCEEDED
 from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue.finding import kueue_finding
@@ -25,22 +23,25 @@ def deactivated_finding(queued: QueuedWorkload) -> Finding:
     limit = (queued.manifest or {}).get("spec", {}).get("maximumExecutionTimeSeconds")
     if reason == TIME_EXCEEDED and limit is not None:
         return _time_exceeded_finding(queued, limit, activation)
-    clauses: list[Phrase] = [(Kueue().reactivation_advice(workload.name, DEACTIVATED),)]
+    summary = ("its Workload is deactivated (spec.active is false)",)
+    clauses: list[Phrase] = [("Kueue does not retry a deactivated Workload",)]
     if reason == DEACTIVATED:
-        clauses.insert(0, ("a user or another program has deactivated it, which does not count as a stop",))
-    return kueue_finding(queued, Code.QUEUE_DEACTIVATED, clauses, [activation])
+        clauses.insert(0, ("a user or another program deactivated it, so this does not count as a stop",))
+    return kueue_finding(queued, Code.QUEUE_DEACTIVATED, summary, clauses, [activation])
 
 
 def _time_exceeded_finding(queued: QueuedWorkload, limit: int, activation: Remedy) -> Finding:
-    clauses: list[Phrase] = [(f"its maximum execution time is {count_noun(limit, 'second')}",)]
+    summary = (
+        f"Kueue deactivated it for exceeding its maximum execution time of {count_noun(limit, 'second')}",
+    )
+    clauses: list[Phrase] = []
     remedies = [Remedy(kind=Fix.RESUBMIT, phrase=(MORE_TIME_ADVICE,))]
     if left := _seconds_after_activation(queued, limit):
         clauses.append((f"if you activate its Workload, it can run for {count_noun(left, 'second')}",))
         remedies.append(activation)
     else:
         clauses.append(("if you activate its Workload, Kueue deactivates it again",))
-    finding = kueue_finding(queued, Code.QUEUE_DEACTIVATED, clauses, remedies)
-    return replace(finding, summary=("Kueue has deactivated it for running too long",))
+    return kueue_finding(queued, Code.QUEUE_DEACTIVATED, summary, clauses, remedies)
 
 
 def _seconds_after_activation(queued: QueuedWorkload, limit: int) -> int:

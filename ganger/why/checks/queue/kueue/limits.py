@@ -42,9 +42,9 @@ from ganger.why.checks.queue.kueue.remedies import (
 )
 
 _EXCLUSION_TEXTS: Final = {
-    "nodeSelector": "its nodeLabels contradict the nodeSelector of the Pods",
-    "nodeAffinity": "its nodeLabels contradict the node affinity of the Pods",
-    "topology": "its topologyName does not suit the topology that the Pods ask for",
+    "nodeSelector": "has nodeLabels that contradict the nodeSelector of the Pods",
+    "nodeAffinity": "has nodeLabels that contradict the node affinity of the Pods",
+    "topology": "does not offer the topology that the Pods request (see its topologyName)",
 }
 _EXCLUDED_BY_JOB: Final = ("nodeSelector", "nodeAffinity")
 """The ways in which the job itself rules a flavor out. They come last: a short answer cuts the end."""
@@ -85,8 +85,8 @@ class KueueQuotaCheck(Check):
             *_prior_pod_set_quota_clauses(queued, failed),
             *_preemption_rule_clauses(queued, queue, () if never else rules),
             *(clause for short in short_flavors for clause in _too_few_nodes_clauses(queued, short)),
-            *_other_flavor_clauses(queued, queue),
         ]
+        unsuitable = list(_other_flavor_clauses(queued, queue))
         remedies = []
         if queued.should_search_remedies:
             if borrowed:
@@ -94,11 +94,28 @@ class KueueQuotaCheck(Check):
                 remedies.append(replace(raised, is_exact_repair=True))
             remedies += kueue_quota_remedies(queued, queue, rules)
         if (shortage := kueue_quota_shortage(queued, queue)) is None:
-            clauses = clauses or [(f"no flavor of ClusterQueue {queue.name} serves it",)]
-            yield kueue_finding(queued, Code.QUEUE_NO_FLAVOR, clauses, remedies)
+            summary, reasons = _describe_lack_of_flavor(queued, queue, unsuitable)
+            yield kueue_finding(queued, Code.QUEUE_NO_FLAVOR, summary, [*clauses, *reasons], remedies)
             return
-        finding = kueue_finding(queued, Code.QUEUE_QUOTA_EXCEEDED, list(dict.fromkeys(clauses)), remedies)
+        clauses = list(dict.fromkeys((*clauses, *unsuitable)))
+        finding = kueue_finding(queued, Code.QUEUE_QUOTA_EXCEEDED, (), clauses, remedies)
         yield _with_jobs_to_wait_for(queued, queue, replace(finding.with_shortage(shortage), never=never))
+
+
+def _describe_lack_of_flavor(
+    queued: QueuedWorkload, queue: ClusterQueue, reasons: Sequence[Phrase]
+) -> tuple[Phrase, Sequence[Phrase]]:
+    """Return the summary and the further facts, given the `reasons` why each flavor fails."""
+    failed = queued.failed_flavor_attempts
+    if len(failed) == len(reasons) == 1:
+        return reasons[0], [(f"ClusterQueue {queue.name} has no other flavor for these Pods",)]
+    contradicted = [contradicted_labels(queued, each.flavor) for each in failed]
+    for key, (selected, _) in contradicted[0].items() if contradicted else ():
+        if all(key in labels for labels in contradicted):
+            return (
+                f"its Pods select {key}={selected}, which no flavor of ClusterQueue {queue.name} has",
+            ), reasons
+    return (f"no flavor of ClusterQueue {queue.name} suits its Pods",), reasons
 
 
 def _preemption_rule_clauses(
@@ -137,12 +154,8 @@ def _no_reclaim_clauses(
 ) -> Iterator[Phrase]:
     if not borrowed:
         return
-    yield (
-        (
-            f"it may not take back lent quota, "
-            f"since it must borrow {first_few(each.resource for each in borrowed)}:"
-        ),
-    )
+    resources = first_few(each.resource for each in borrowed)
+    yield (f"it may not take back lent quota, because it must borrow {resources}",)
     for pair, more in borrowed.items():
         name, used, nominal = (
             pair.resource,
@@ -159,8 +172,8 @@ def _prior_pod_set_quota_clauses(queued: QueuedWorkload, failed: Sequence[Flavor
         if each.pod_set == failed[0].pod_set:
             return
         if each.chosen and any(other.flavor != each.flavor for other in failed):
-            first = f"pod set {each.pod_set} takes quota of flavor {each.flavor} first"
-            yield (f"{first}, then comes pod set {failed[0].pod_set}",)
+            first = f"pod set {each.pod_set} takes quota of flavor {each.flavor}"
+            yield (f"{first} before pod set {failed[0].pod_set}",)
 
 
 def _other_flavor_clauses(queued: QueuedWorkload, queue: ClusterQueue) -> Iterator[Phrase]:
@@ -181,7 +194,7 @@ def _why_flavor_fails_clauses(
     elif grade.taint is not None:
         yield (f"flavor {grade.flavor} has the taint {grade.taint.key}, which the Pods do not tolerate",)
     elif grade.out is not None:
-        yield (f"flavor {grade.flavor} is out: {_EXCLUSION_TEXTS[grade.out]}",)
+        yield (f"flavor {grade.flavor} {_EXCLUSION_TEXTS[grade.out]}",)
     elif grade.grade is FitGrade.FITS:
         yield (f"it could borrow in flavor {grade.flavor}, but the preference is {queue.preference}",)
 
@@ -210,9 +223,9 @@ def _no_preemption_clause(
     priority, workloads = queued.workload.priority, queued.objects.workloads
     match protected.rule:
         case "withinClusterQueue" if any(workloads[key].priority < priority for key in protected.workloads):
-            return ("it may not preempt jobs of lower priority: withinClusterQueue is Never",)
+            return ("it may not preempt jobs of lower priority, because withinClusterQueue is Never",)
         case "reclaimWithinCohort":
-            return ("it may not take back what others have borrowed: reclaimWithinCohort is Never",)
+            return ("it may not take back what others have borrowed, because reclaimWithinCohort is Never",)
         case "priority":
             is_own = protected.cluster_queue == queue.name
             rule = (
@@ -233,18 +246,16 @@ def _no_preemption_clause(
             )
         case "mustBorrow":
             return (
-                f"it may not preempt in order to borrow: borrowWithinCohort is {queue.borrow_within_cohort}",
+                f"borrowWithinCohort is {queue.borrow_within_cohort}, so it may not preempt while borrowing",
             )
         case "stopped":
-            return (
-                f"the jobs of ClusterQueue {protected.cluster_queue} cannot be preempted: it is not active",
-            )
+            return (f"ClusterQueue {protected.cluster_queue} is not active, so its jobs cannot be preempted",)
         case "fairShare":
             return (
-                f"by fair sharing, the share of ClusterQueue {protected.cluster_queue} protects its jobs",
+                f"fair sharing protects the jobs of ClusterQueue {protected.cluster_queue} from preemption",
             )
         case "notEnough":
-            return ("the jobs that it may preempt do not free enough",)
+            return ("the jobs that it may preempt would not free enough quota",)
         case _:
             return ()
 
@@ -265,13 +276,13 @@ class UncoveredResourceCheck(Check):
             name: round_up_to_quota_unit(name, total_request(queued.workload.pod_sets, name))
             for name in names
         }
-        clauses: list[Phrase] = [
-            (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
-        ]
-        clauses += _limit_range_default_clauses(case, names)
+        summary = (f"the coveredResources of ClusterQueue {queue.name} do not include {first_few(names)}",)
+        clauses = list(_limit_range_default_clauses(case, names))
         remedies = list(switch_queue_remedies(queued))
         if not remedies and _needs_another_queue(queued, queue, names):
-            advice = f"submit it to a queue that covers {', '.join(names)}; ask an admin for a LocalQueue"
+            advice = (
+                f"ask your administrator for a LocalQueue that covers {', '.join(names)}, and submit it there"
+            )
             remedies.append(Remedy(kind=Fix.USE_QUEUE, phrase=(advice,)))
         if groups := editable_resource_groups(queued, queue.node):
             groups[0]["coveredResources"] += names
@@ -282,7 +293,7 @@ class UncoveredResourceCheck(Check):
             amounts = " and ".join(f"{format_amount(name, amount)} {name}" for name, amount in needs.items())
             phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
             remedies.append(set_resource_groups_remedy(Fix.COVER_RESOURCE, phrase, queue.node, groups))
-        yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
+        yield kueue_finding(queued, "queue.resourceNotCovered", summary, clauses, remedies)
 
 
 def _needs_another_queue(queued: QueuedWorkload, queue: ClusterQueue, names: tuple[str, ...]) -> bool:

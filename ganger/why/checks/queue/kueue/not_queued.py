@@ -52,8 +52,7 @@ class FinishedOrRemoteWorkloadCheck(Check):
                 code=Code.QUEUE_FINISHED,
                 status=Effect.CLEARED if has_succeeded else Effect.BLOCKS,
                 topic=Topic.FINISHED,
-                summary=("it has ended",),
-                clauses=((f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),),
+                summary=(f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),
             )
         elif (
             (cluster := worker_cluster(workload))
@@ -64,7 +63,7 @@ class FinishedOrRemoteWorkloadCheck(Check):
             yield Finding(
                 code=Code.QUEUE_SENT_ELSEWHERE,
                 status=Effect.CLEARED,
-                summary=(f"MultiKueue runs it in the cluster {cluster}",),
+                summary=(f"MultiKueue is running it in the cluster {cluster}",),
                 clauses=((top.operator_status.meaning,),),
                 topic=Topic.NOTE,
             )
@@ -72,8 +71,8 @@ class FinishedOrRemoteWorkloadCheck(Check):
             yield Finding(
                 code=Code.QUEUE_SENT_ELSEWHERE,
                 status=Effect.UNKNOWN,
-                summary=(f"MultiKueue has sent it to {cluster}: ask there",),
-                clauses=((f"its Pods are created in the cluster {cluster}, not in this one",),),
+                summary=(f"MultiKueue has sent it to the cluster {cluster}",),
+                clauses=(("its Pods are created in that cluster, so ask there",),),
                 not_judged=("clusterName",),
             )
 
@@ -98,7 +97,11 @@ class LeftoverWorkloadCheck(Check):
                 yield Finding(
                     code=self.codes[0],
                     status=Effect.BLOCKS,
-                    summary=("Kueue has created no Workload for it",),
+                    summary=(
+                        "Kueue has created no Workload for it while ",
+                        workload,
+                        " still exists",
+                    ),
                     clauses=(orphan.clause, ("early releases of Kueue need that name for the new Workload",)),
                     remedies=tuple(structs.replace(each, edits=()) for each in steps),  # a copy has no Kueue
                 )

@@ -34,12 +34,14 @@ class RejectedWorkloadCheck(Check):
         clause: Phrase = (
             f"Kueue {'will deactivate' if is_active else 'has deactivated'} ",
             ref,
-            ", and does not try it again",
+            " and will not retry it",
         )
+        check = rejecting_check(case)
+        rejecter = f"AdmissionCheck {check.get('name')}" if check else "an AdmissionCheck of Kueue"
         yield Finding(
             code=Code.QUEUE_ADMISSION_CHECK if is_active else Code.QUEUE_DEACTIVATED,
             status=Effect.BLOCKS,
-            summary=("an AdmissionCheck of Kueue has rejected it",),
+            summary=(f"{rejecter} rejected it",),
             clauses=(clause,),
             said=_quote_rejection(case) if case.forked_at is None else None,
             remedies=(_remove_cause_remedy(ref),),
@@ -56,5 +58,5 @@ def _quote_rejection(case: Case) -> Quoted | None:
 
 def _remove_cause_remedy(workload: Ref) -> Remedy:
     activation = activation_remedy(workload)
-    phrase = ("remove the cause that the AdmissionCheck names, and then ", *activation.phrase)
+    phrase = ("fix what the AdmissionCheck reports, and then ", *activation.phrase)
     return replace(activation, phrase=phrase, edits=())

@@ -107,7 +107,7 @@ def raise_quota_remedy(
         fields.append((("spec", *paths[pair], field), to_quantity(resource, new)))
         step = f"from {format_amount(resource, old)} to {format_amount(resource, new)} {resource}"
         steps.setdefault(pair.flavor, []).append(step)
-    amounts = ", ".join(f"in {flavor} {' and '.join(each)}" for flavor, each in steps.items())
+    amounts = ", ".join(f"in flavor {flavor} {' and '.join(each)}" for flavor, each in steps.items())
     phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)
     remedy = set_fields_remedy(Fix.RAISE_QUOTA, phrase, _kind_of_quota_node(node), node.name, *fields)
     if len(fields) == 1:

@@ -9,7 +9,7 @@ from ganger.domain.kube.node_selectors import selector_text, selects_labels
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import count_noun, first_few, plural
+from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl
 from ganger.interpreting.findings.edits import ChangeObject, Manifest, PutObject
@@ -90,7 +90,8 @@ def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
     finding = kueue_finding(
         queued,
         "queue.objectMissing",
-        [(f"WorkloadPriorityClass {name} does not exist, so Kueue creates no Workload",)],
+        (f"WorkloadPriorityClass {name} does not exist",),
+        [("Kueue creates no Workload for the job without it",)],
         [priority_class_remedy(queued, *each) for each in classes[:2]]
         or [Remedy(kind=Fix.CREATE_OBJECT, phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
     )
@@ -105,26 +106,33 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
         case "keptOut":
             return _not_enqueued_finding(queued, stop)
         case "backoff":
-            return kueue_finding(queued, "queue.backoff", list(_backoff_clauses(queued)), status=Effect.WAITS)
+            return _backoff_finding(queued)
         case "checkRefused":
             if queued.case.forked_at is not None:  # so no change counts as tested
                 return _cannot_tell_finding(queued, replace(stop, cause="notModelled"))
             found = kueue_finding(
-                queued, Code.QUEUE_ADMISSION_CHECK, [(ref, f" says {stop.value}")], status=Effect.WAITS
+                queued,
+                Code.QUEUE_ADMISSION_CHECK,
+                (ref, f" answered {stop.value}, so Kueue has not admitted it"),
+                status=Effect.WAITS,
             )
             said = queued.admission_check_message(stop.name)
             return found if said is None else replace(found, said=said, agrees=None)
         case "checkInactive":
             return kueue_finding(
-                queued, Code.QUEUE_ADMISSION_CHECK, [(ref, " is not active, so its queue admits nothing")]
+                queued,
+                Code.QUEUE_ADMISSION_CHECK,
+                (ref, " is not active, so its ClusterQueue admits no jobs"),
             )
         case "held":
             phrase = ("set stopPolicy of ", ref, " to None")
             remedy = set_fields_remedy(
                 Fix.RESUME_QUEUE, phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
             )
-            clause = (ref, f" has stopPolicy {stop.value}")
-            return kueue_finding(queued, "queue.stopped", [clause], [remedy, *switch_queue_remedies(queued)])
+            summary = (ref, f" is stopped (stopPolicy {stop.value})")
+            return kueue_finding(
+                queued, "queue.stopped", summary, remedies=[remedy, *switch_queue_remedies(queued)]
+            )
         case "namespaceNotSelected":
             return _unselected_namespace_finding(queued)
         case _ if stop.kind == WORKLOAD_PRIORITY_CLASS.kind.name:
@@ -139,31 +147,33 @@ def _not_enqueued_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
         why = f"it needs {stop.value} PodSets, and a Workload can have at most {MAX_POD_SETS}"
         fewer = f"submit it with at most {MAX_POD_SETS} Pod templates, such as one with more replicas"
         return kueue_finding(
-            queued, "queue.keptOut", [(why,)], [Remedy(kind=Fix.FIX_TEMPLATE, phrase=(fewer,))]
+            queued, "queue.keptOut", (why,), remedies=[Remedy(kind=Fix.FIX_TEMPLATE, phrase=(fewer,))]
         )
     if stop.value == "OnHold":
-        why, then = "its Workload is OnHold, as that of a StatefulSet with 0 replicas", "scale its job up"
+        why, then = "its Workload is OnHold, as happens to a StatefulSet with 0 replicas", "scale the job up"
     elif stop.field == "WaitingForReplacementPods":
-        why, then = "its Workload is WaitingForReplacementPods", "create the Pods that its group lacks"
+        why, then = "its Workload is WaitingForReplacementPods", "create the missing Pods of its group"
     else:
-        names = f": {stop.value}" if stop.field == ADMISSION_GATES else ""
-        why = f"it has the annotation {ADMISSION_GATES}{names}"
-        then = "find out why the controller that the annotation names has not removed it"
-    found = kueue_finding(queued, "queue.keptOut", [(why,)], [Remedy(kind=Fix.LIFT_HOLD, phrase=(then,))])
+        names = f"={stop.value}" if stop.field == ADMISSION_GATES else ""
+        why = f"the annotation {ADMISSION_GATES}{names} keeps it out of its queue"
+        then = "find out why the controller named in the annotation has not removed it"
+    found = kueue_finding(
+        queued, "queue.keptOut", (why,), remedies=[Remedy(kind=Fix.LIFT_HOLD, phrase=(then,))]
+    )
     return replace(found, is_unmodelled=True)
 
 
-def _backoff_clauses(queued: QueuedWorkload) -> Iterator[Phrase]:
+def _backoff_finding(queued: QueuedWorkload) -> Finding:
     status = (queued.manifest or {}).get("status") or {}
-    evicted = queued.condition("Evicted")
-    if evicted.get("reason") == "PodsReadyTimeout":
-        yield ("it was evicted, since its Pods were not ready in time (waitForPodsReady)",)
     until = rfc3339(queued.workload.requeue_at_us or 0)
-    count = (status.get("requeueState") or {}).get("count")
-    yield (
-        f"it is requeued at {until}, after a backoff"
-        + (f" ({count_noun(count, 'eviction')})" if count else ""),
-    )
+    summary = f"Kueue evicted it, and will queue it again at {until}"
+    clauses: list[Phrase] = []
+    if queued.condition("Evicted").get("reason") == "PodsReadyTimeout":
+        summary = "Kueue evicted it because its Pods were not ready in time (waitForPodsReady)"
+        clauses.append((f"Kueue will queue it again at {until}",))
+    if count := (status.get("requeueState") or {}).get("count"):
+        clauses.append((f"it is in backoff after {count_noun(count, 'eviction')}",))
+    return kueue_finding(queued, "queue.backoff", (summary,), clauses, status=Effect.WAITS)
 
 
 def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
@@ -171,11 +181,16 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
     assert queue is not None
     path = ("spec", "namespaceSelector")
     if queue.namespace_selector is None:
-        clause = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
-        phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
+        summary = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
+        phrase = (
+            f"set the namespaceSelector of ClusterQueue {queue.name} to {{}}, which selects all namespaces"
+        )
         remedy = set_fields_remedy(Fix.SELECT_NAMESPACE, (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
         return kueue_finding(
-            queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *switch_queue_remedies(queued)]
+            queued,
+            "queue.namespaceNotSelected",
+            (summary,),
+            remedies=[remedy, *switch_queue_remedies(queued)],
         )
     labels = {**queued.objects.namespaces.get(namespace, {}), NAME_LABEL: namespace}
     unmet = tuple(each for each in queue.namespace_selector if not selects_labels((each,), labels))
@@ -183,12 +198,10 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
         f"{key}={labels[key]}" if key in labels else f"no label {key}"
         for key in dict.fromkeys(each.key for each in unmet)
     )
-    clauses = [
-        (f"the namespaceSelector of ClusterQueue {queue.name} wants {selector_text(unmet)}",),
-        (f"Namespace {namespace} has {has}",),
-    ]
+    summary = f"the namespaceSelector of ClusterQueue {queue.name} does not select Namespace {namespace}"
+    clauses = [(f"the selector requires {selector_text(unmet)}, and the Namespace has {has}",)]
     if any(each.key in labels for each in unmet):  # other queues and policies may select the present value
-        phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select Namespace {namespace}"
+        phrase = f"change the namespaceSelector of ClusterQueue {queue.name} to include Namespace {namespace}"
         edit = kubectl("edit", "clusterqueue", queue.name)
         remedy = Remedy(kind=Fix.SELECT_NAMESPACE, phrase=(phrase,), commands=(edit,))
     else:
@@ -196,7 +209,7 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
             namespace, {each.key: next(iter(each.values), "true") for each in unmet}
         )
     return kueue_finding(
-        queued, "queue.namespaceNotSelected", clauses, [remedy, *switch_queue_remedies(queued)]
+        queued, "queue.namespaceNotSelected", (summary,), clauses, [remedy, *switch_queue_remedies(queued)]
     )
 
 
@@ -214,21 +227,27 @@ def _label_namespace_remedy(namespace: str, labels: dict[str, str]) -> Remedy:
 
 
 def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
-    clauses: list[Phrase] = [(ref, " does not exist")]
+    clauses: list[Phrase] = []
     create = Remedy(kind=Fix.CREATE_OBJECT, phrase=("create ", ref))
     if ref.kind == "LocalQueue":
         known = sorted(
             each.name for each in queued.objects.local_queues.values() if each.namespace == ref.namespace
         )
-        clauses.append((f"its namespace has {first_few(known) or 'none'}",))
+        there = (
+            f"{by_count(len(known), 'LocalQueue', 'LocalQueues')} {first_few(known)}"
+            if known
+            else "no LocalQueue"
+        )
+        clauses.append((f"its namespace has {there}",))
     elif queued.queue is not None and ref.kind in ("ResourceFlavor", "AdmissionCheck"):
-        clauses.append((f"ClusterQueue {queued.queue.name} lists it, so it is inactive and admits nothing",))
+        clauses.append((f"ClusterQueue {queued.queue.name} refers to it, and admits no jobs without it",))
     if ref.kind == RESOURCE_FLAVOR.kind.name:
         flavor = {"apiVersion": f"{KUEUE_GROUP}/v1beta2", "kind": ref.kind, "metadata": {"name": ref.name}}
         create = Remedy(
             kind=create.kind, phrase=create.phrase, edits=(PutObject(flavor),), subjects=(ref.subject,)
         )
-    finding = kueue_finding(queued, "queue.objectMissing", clauses, [*switch_queue_remedies(queued), create])
+    remedies = [*switch_queue_remedies(queued), create]
+    finding = kueue_finding(queued, "queue.objectMissing", (ref, " does not exist"), clauses, remedies)
     return replace(finding, absent=(f"{ref.kind} {ref.name}",))
 
 
@@ -236,16 +255,16 @@ def _cannot_tell_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
     ref = Ref.parse(f"{stop.kind}/{stop.name}")
     why = {
         "unread": " was not read",
-        "cycle": f" is in a cycle of cohorts: {stop.value}",
+        "cycle": f" is in a cycle of cohorts ({stop.value})",
         "unknownPolicy": f" has {stop.field} {stop.value}, which ganger does not know",
         "notModelled": f" has {stop.field} {stop.value}, which ganger does not model",
-        "cutOff": " shares its quota with so many jobs that ganger stopped before the turn of this one",
+        "cutOff": " shares its quota with more jobs than ganger simulates",
     }
+    reason = (ref, why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",)
     return Finding(
         code=Code.QUEUE_NOT_JUDGED,
         status=Effect.UNKNOWN,
-        summary=("ganger cannot tell whether Kueue admits it",),
-        clauses=((ref, why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",),),
+        summary=("ganger cannot tell whether Kueue will admit it, because ", *reason),
         said=queued.kueue_message,
         not_judged=(stop.field or stop.kind,),
     )

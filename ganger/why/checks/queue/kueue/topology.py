@@ -1,7 +1,7 @@
 """Kueue finds no topology domain with room for the Pods: not now, or not even if the nodes were empty."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -67,15 +67,17 @@ def _too_large_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | N
     from ganger.why.case.job_edits import fewer_pods_remedy
     from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
 
-    where = f"the largest {level}" if level else f"flavor {flavor}"
     closed, remedies = closed_node_clauses_and_remedy(queued, pods, flavor)
-    limit = f"{where} has room for at most {largest[flavor]} of {pods.count}, even without other Pods"
+    where = "the largest" if level else f"flavor {flavor}"
+    summary = f"{_describe_need(queued, pods)}, and {where} {_fits(largest[flavor])} even when empty"
     levels = kueue_reading(queued.case.state).levels.get(queued.objects.flavors[flavor].topology or "", ())
     nodes = queued.queues.nodes_of_flavor(flavor)
     if lacking := {node.name: each for each in levels for node in nodes if each not in node.labels}:
         labels, which = first_few(dict.fromkeys(lacking.values())), first_few(compress_names(sorted(lacking)))
-        closed.append((f"Kueue leaves out {which}, without the label {labels}, a level of its Topology",))
-        remedies.append(Remedy(kind=Fix.LABEL_NODES, phrase=(f"give {which} the label {labels}",)))
+        closed.append(
+            (f"Kueue ignores {which} because the label {labels}, a level of its Topology, is missing there",)
+        )
+        remedies.append(Remedy(kind=Fix.LABEL_NODES, phrase=(f"add the label {labels} to {which}",)))
     if level and rooms[flavor].total() >= pods.count:
         remedies += wider_topology_remedies(queued, pods, flavor, is_too_large=True)
         remedies.append(prefer_topology_remedy(queued, [pods]))
@@ -84,8 +86,7 @@ def _too_large_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | N
     if not remedies:
         larger = f"add nodes to flavor {flavor} that suit its Pods, or make the job smaller"
         remedies.append(Remedy(kind=Fix.NEXT_STEP, phrase=(larger,)))
-    clauses = [*_required_topology_clauses(pods), (limit,), *closed]
-    return replace(kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies), never=True)
+    return replace(kueue_finding(queued, Code.QUEUE_TOPOLOGY, (summary,), closed, remedies), never=True)
 
 
 def _empty_domain_capacities(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) -> Counter[str]:
@@ -109,30 +110,42 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
     from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
 
     shortage = _domain_shortage(queued)
+    summary: Phrase = ("its pod sets do not fit together into the topology of their flavors",)
     clauses: list[Phrase] = []
     remedies: list[Remedy] = []
     for index, (pods, flavor, domains) in enumerate(queued.pod_sets_without_domain):
         closed, reopening = closed_node_clauses_and_remedy(queued, pods, flavor)
         remedies += reopening
-        clauses += _required_topology_clauses(pods)
-        if shortage is None or index > 0:
-            best = max(sorted(domains), key=domains.__getitem__, default="")
-            where = (
-                f"{pods.required_topology}={best}" if pods.required_topology and best else f"flavor {flavor}"
-            )
-            clauses.append((f"there is room for at most {domains.get(best, 0)} of {pods.count}, in {where}",))
+        if index > 0:
+            clauses += (_describe_best_domain(queued, pods, flavor, domains), *closed)
+        elif shortage is None:
+            summary = _describe_best_domain(queued, pods, flavor, domains)
             clauses += closed
-    if not queued.pod_sets_without_domain:
-        clauses.append(("its pod sets do not fit together into the topology of their flavors",))
+        else:
+            summary = (_describe_need(queued, pods),)
     required = [each for each in queued.workload.pod_sets if each.required_topology]
     if queued.should_search_remedies and required:
         for pods, flavor, _ in queued.pod_sets_without_domain[:1]:
             remedies += wider_topology_remedies(queued, pods, flavor)
         remedies.append(prefer_topology_remedy(queued, required))
-    finding = kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies)
+    finding = kueue_finding(queued, Code.QUEUE_TOPOLOGY, summary, clauses, remedies)
     return finding if shortage is None else finding.with_shortage(shortage)
 
 
-def _required_topology_clauses(pods: KueuePodSet) -> Iterator[Phrase]:
-    if level := pods.required_topology:
-        yield (f"pod set {pods.name} requires one {level} for its {count_noun(pods.count, 'Pod')}",)
+def _describe_best_domain(
+    queued: QueuedWorkload, pods: KueuePodSet, flavor: str, domains: Mapping[str, int]
+) -> Phrase:
+    """Say what the pod set needs, and how many of its Pods fit now. `domains` has that number by domain."""
+    best = max(sorted(domains), key=domains.__getitem__, default="")
+    where = f"the best one, {best}," if pods.required_topology and best else f"flavor {flavor}"
+    return (f"{_describe_need(queued, pods)}, and {where} {_fits(domains.get(best, 0))} now",)
+
+
+def _fits(count: int) -> str:
+    return f"fits only {count}" if count else "fits none"
+
+
+def _describe_need(queued: QueuedWorkload, pods: KueuePodSet) -> str:
+    who = "it" if len(queued.workload.pod_sets) == 1 else f"pod set {pods.name}"
+    where = f" in one {pods.required_topology}" if pods.required_topology else ""
+    return f"{who} needs {count_noun(pods.count, 'Pod')}{where}"

@@ -40,36 +40,32 @@ class BehindOtherWorkloadCheck(Check):
             return
         if (ahead := queued.admission.ahead) is not None:
             name = queued.queue.name
-            clauses: list[Phrase] = [
-                (queued.job_of(ahead), f" is ahead of it in ClusterQueue {name}"),
-                ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
-            ]
+            summary: Phrase = (
+                queued.job_of(ahead),
+                f" is ahead of it in ClusterQueue {name}, which is StrictFIFO",
+            )
+            clauses: list[Phrase] = [("no job may overtake a waiting job in such a queue",)]
             remedies = [
                 queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
                 *switch_queue_remedies(queued),
             ]
-            yield kueue_finding(queued, Code.QUEUE_BEHIND_ANOTHER, clauses, remedies)
+            yield kueue_finding(queued, Code.QUEUE_BEHIND_ANOTHER, summary, clauses, remedies)
         for key in queued.admission.blocked_by[:_MAX_NAMED_BLOCKERS]:
             head = queued.objects.workloads[key]
             name = queued.objects.local_queues[f"{head.namespace}/{head.queue}"].cluster_queue
             if queued.objects.cluster_queues[name].queueing_strategy != "StrictFIFO":
-                first = (queued.job_of(key), f" of ClusterQueue {name} comes first, and takes the quota")
+                first = (queued.job_of(key), f" of ClusterQueue {name} is ahead of it and takes the quota")
                 yield kueue_finding(
-                    queued,
-                    Code.QUEUE_BEHIND_ANOTHER,
-                    [first],
-                    switch_queue_remedies(queued),
+                    queued, Code.QUEUE_BEHIND_ANOTHER, first, remedies=switch_queue_remedies(queued)
                 )
                 continue
-            clauses = [
-                ("the quota that it needs is idle, but is kept for ", queued.job_of(key)),
-                (f"that waits at the head of ClusterQueue {name}, which is StrictFIFO",),
-            ]
+            summary = ("the idle quota that it needs is reserved for ", queued.job_of(key))
+            clauses = [(f"that job is waiting at the head of ClusterQueue {name}, which is StrictFIFO",)]
             remedies = [
                 queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
                 queue_policy_remedy(name, "preemption.reclaimWithinCohort", "Any"),
             ]
-            yield kueue_finding(queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies)
+            yield kueue_finding(queued, Code.QUEUE_BORROWING_BLOCKED, summary, clauses, remedies)
 
 
 class OverdueEvictionCheck(Check):
@@ -87,15 +83,15 @@ class OverdueEvictionCheck(Check):
             return
         dead = dead_workloads(case)[key]
         stalled = describe_dead_workload(case.for_other_job(queued.job_of(key)), dead)
-        summary = "it needs the quota of an evicted job, which Kueue has not released"
+        summary: Phrase = ("it needs the quota that Kueue has not released after evicting ", stalled.job)
         clauses = [stalled.clause]
         if key == queued.workload.key:
-            summary = "Kueue has not put it back into its queue"
-            clauses = [(dead.ref, f" keeps its quota, although {dead.reason} and no Pod runs")]
+            summary = ("Kueue evicted it, but has not put it back into its queue",)
+            clauses = [(dead.ref, f" keeps its quota, although {dead.reason} and no Pod is running")]
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
-            summary=(summary,),
+            summary=summary,
             clauses=tuple(clauses),
             said=queued.kueue_message,
             remedies=tuple(filter(None, (stalled.inquiry, deletion_of_all([stalled])))),
@@ -125,11 +121,10 @@ class HasQuotaNotAdmittedCheck(Check):
         if queued.has_reservation:
             pending = {name: state for name, state in queued.workload.checks.items() if state != "Ready"}
             if pending and queued.condition("Admitted").get("status") != "True":
-                clauses: list[Phrase] = [
-                    (f"AdmissionCheck {name} is {state}",) for name, state in pending.items()
-                ]
-                clauses.append(("Kueue has reserved its quota, and admits it when all checks are Ready",))
-                yield kueue_finding(queued, Code.QUEUE_ADMISSION_CHECK, clauses, status=Effect.WAITS)
+                first, *others = ((f"AdmissionCheck {name} is {state}",) for name, state in pending.items())
+                summary = (*first, ", and Kueue admits it only when all its checks are Ready")
+                clauses = [*others, ("Kueue has already reserved its quota",)]
+                yield kueue_finding(queued, Code.QUEUE_ADMISSION_CHECK, summary, clauses, status=Effect.WAITS)
         elif queued.admission.outcome in ("admitted", "preempts") and not _awaited_overdue_eviction(queued):
             yield _has_quota_finding(queued)
 
@@ -137,13 +132,12 @@ class HasQuotaNotAdmittedCheck(Check):
 def _has_quota_finding(queued: QueuedWorkload) -> Finding:
     admission = queued.admission
     flavors = ", ".join(sorted({name for each in admission.flavors.values() for name in each.values()}))
-    clauses: list[Phrase] = [
-        (f"ClusterQueue {admission.cluster_queue} has quota for it" + (f" in {flavors}" if flavors else ""),)
-    ]
+    quota: Phrase = (
+        f"ClusterQueue {admission.cluster_queue} has quota for it" + (f" in {flavors}" if flavors else ""),
+    )
     if admission.victims:
-        clauses = [
-            (*clauses[0], " once it has preempted ", *join_first_few((job,) for job in queued.victim_jobs))
-        ]
+        quota = (*quota, " once Kueue has preempted ", *join_first_few((job,) for job in queued.victim_jobs))
+    clauses: list[Phrase] = []
     if (given := sum(admission.counts.values())) < (
         wanted := sum(each.count for each in queued.workload.pod_sets)
     ):
@@ -151,16 +145,21 @@ def _has_quota_finding(queued: QueuedWorkload) -> Finding:
     clauses += ((f"AdmissionCheck {name} must then become Ready",) for name in admission.checks)
     code = Code.QUEUE_PREEMPTS if admission.victims else Code.QUEUE_HAS_QUOTA
     if not queued.exists_in_real_cluster:
-        return replace(
-            kueue_finding(queued, code, clauses, status=Effect.CLEARED), summary=("Kueue would admit it",)
+        return kueue_finding(
+            queued, code, ("Kueue would admit it",), [quota, *clauses], status=Effect.CLEARED
         )
-    waits = kueue_finding(queued, code, clauses, status=Effect.WAITS)
+    summary = quota if admission.victims else (*quota, ", but Kueue has not admitted it yet")
+    waits = kueue_finding(queued, code, summary, clauses, status=Effect.WAITS)
     if not admission.victims and queued.awaits_retry:
-        freed = ("that quota has just become free; Kueue's message is older",)
-        retry = Remedy(kind=Fix.WAIT_FOR_RETRY, phrase=("wait some seconds, until Kueue tries it again",))
+        freed = ("that quota became free after Kueue wrote its message",)
+        retry = Remedy(kind=Fix.WAIT_FOR_RETRY, phrase=("wait a few seconds for Kueue to retry it",))
         return replace(waits, clauses=(*clauses, freed), remedies=(retry,))
     if not queued.kueue_contradicts_model:
         return waits
-    doubt = ("Kueue says otherwise: its message may be old, or its Configuration decides",)
-    summary = ("ganger finds quota for it",)
-    return replace(waits, status=Effect.UNKNOWN, summary=summary, clauses=(*clauses, doubt), agrees=False)
+    doubt = (
+        "Kueue's message may be out of date, or a setting in its Configuration may explain the difference",
+    )
+    summary = ("ganger finds quota for it, but Kueue reports that it cannot admit it",)
+    return replace(
+        waits, status=Effect.UNKNOWN, summary=summary, clauses=(quota, *clauses, doubt), agrees=False
+    )
