@@ -340,7 +340,7 @@ def group_obstacle(group: NodeGroup, *equal: NodeGroup) -> ScaleUpObstacle:
     if reason == UNHEALTHY:
         return UNHEALTHY._replace(why=f"{name} is unhealthy", remedy=f"repair the nodes of {target}")
     if group.error_code == "timeout":
-        why = f"the last scale-up of {name} timed out: its nodes did not register or become ready"
+        why = f"the last scale-up of {name} timed out before its nodes were ready"
         cure = f"check that the machines of {target} start, and that their kubelets can join the cluster"
     else:
         why = f"the last scale-up of {name} failed" + (f" ({group.error_code})" if group.error_code else "")
@@ -357,9 +357,10 @@ def _join_alternatives(obstacles: Sequence[ScaleUpObstacle]) -> ScaleUpObstacle 
     )
     if len(ordered) < 2:
         return next(iter(ordered), None)
-    why = "; or ".join(each.why for each in ordered)
-    return ordered[0]._replace(
-        why=f"depending on the node group, {why}", other_remedies=tuple(each.remedy for each in ordered[1:])
+    first, *others = ordered
+    return first._replace(
+        details=(*first.details, *(f"other node groups do not help, because {each.why}" for each in others)),
+        other_remedies=tuple(each.remedy for each in others),
     )
 
 

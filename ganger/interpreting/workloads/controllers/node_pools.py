@@ -168,7 +168,7 @@ class NodePool(NamedTuple):
         if self.sizes and not short:
             why = f"it found NodePool {self.name} at its limits, although its nodes now leave room"
             return ScaleUpObstacle(
-                why, f"wait for its next attempt; if it refuses again, {cure}", Distance.LIMIT
+                why, f"wait for its next attempt, and if that fails too, {cure}", Distance.LIMIT
             )
         now = first_few(f"{to_quantity(name, self.limits[name])} {name}" for name in short or sorted(left))
         more = f" for {count_noun(nodes, 'more node')}" if self.sizes else ""
@@ -262,10 +262,13 @@ def _unready_obstacle(name: str, pool: ManifestSection) -> ScaleUpObstacle | Non
     said = failed.get("NodeClassReady") or failed.get("ValidationSucceeded") or failed["Ready"]
     if "NodeClassReady" in failed:
         named = pool.at("spec", "template", "spec", "nodeClassRef")
-        verb = "create" if said.text("reason") == "NodeClassNotFound" else "repair"
-        cure = " ".join(filter(None, (verb, "the node class", named.text("kind"), named.text("name"))))
-        cure += f", or name another in NodePool {name}"
-    return ScaleUpObstacle(": ".join(filter(None, (why, said.text("message")))), cure, Distance.NOT_READY)
+        is_absent = said.text("reason") == "NodeClassNotFound"
+        node_class = " ".join(filter(None, ("the node class", named.text("kind"), named.text("name"))))
+        why = f"{node_class} of NodePool {name} {'does not exist' if is_absent else 'is not ready'}"
+        cure = f"{'create' if is_absent else 'repair'} {node_class}, or name another in NodePool {name}"
+    message = said.text("message")
+    details = (f"NodePool {name} is not ready, with the message {message!r}",) if message else ()
+    return ScaleUpObstacle(why, cure, Distance.NOT_READY, details=details)
 
 
 def _exact_size(shape: PodShape) -> dict[str, int]:

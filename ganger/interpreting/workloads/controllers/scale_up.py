@@ -125,7 +125,7 @@ def predict_autoscaler_help(
     }
     may_come = f"Karpenter may add nodes to NodePool {first_few(sorted(useful))}"
     if obstacle:
-        return AutoscalerOutlook(f"{may_come}, if that has the devices; {obstacle.why}")
+        return AutoscalerOutlook(f"{may_come} if that has the devices, although {obstacle.why}")
     return AutoscalerOutlook(may_come, has_pools=True)
 
 
@@ -184,8 +184,13 @@ def nearest_obstacle(
     nearest = min(of_pools, key=lambda found: [each.distance for each in reversed(found)], default=[])
     if not nearest:
         return min(reported, key=lambda each: each.distance, default=None)
-    why, cure = ("; ".join(each.why for each in nearest), "; and ".join(each.remedy for each in nearest))
-    return ScaleUpObstacle(why, cure, nearest[-1].distance)
+    first_obstacle, *further = nearest
+    return ScaleUpObstacle(
+        first_obstacle.why,
+        ", and also ".join(each.remedy for each in nearest),
+        nearest[-1].distance,
+        details=(*first_obstacle.details, *(each.why for each in further)),
+    )
 
 
 def _suitable(pools: Iterable[NodePool], shape: PodShape, too_small: Iterable[str] = ()) -> list[NodePool]:

@@ -27,7 +27,8 @@ class Distance(enum.IntEnum):
 class ScaleUpObstacle(NamedTuple):
     """The reason why an autoscaler adds no node, the remedy to suggest, and the `pools` that it names.
 
-    `other_remedies` are for other node groups. `provider_error` can name an account, so it is private.
+    `why` is one clause, and `details` are further facts. `other_remedies` are for other node groups.
+    `provider_error` can name an account, so it is private.
     """
 
     why: str
@@ -35,6 +36,7 @@ class ScaleUpObstacle(NamedTuple):
     distance: Distance = Distance.OTHER
     pools: tuple[str, ...] = ()
     command: str = ""
+    details: tuple[str, ...] = ()
     other_remedies: tuple[str, ...] = ()
     provider_error: str = ""
     is_certain: bool = True
@@ -100,7 +102,7 @@ VOLUMES_OUT_OF_REACH: Final = ScaleUpObstacle(
     "a new node could not have the volumes", "add a node group in the zone of the volumes", Distance.SELECTOR
 )
 HALTED: Final = ScaleUpObstacle(
-    "its status calls the cluster unhealthy, and it adds no node while too many nodes are not ready",
+    "too many nodes are not ready, so that its status calls the cluster unhealthy",
     "repair or remove the nodes that are not ready",
     Distance.NOT_READY,
 )
@@ -198,7 +200,9 @@ def size_obstacle(resources: str) -> ScaleUpObstacle:
     cure = f"request less {resources}, or add a node group with larger nodes"
     if "/" in resources:
         cure = f"add a node group with enough {resources}, or declare it in the template of an empty group"
-    return ScaleUpObstacle(f"it expects too little {resources} on a new node", cure, Distance.INSTANCE_TYPE)
+    return ScaleUpObstacle(
+        f"a new node would have too little {resources}, by its estimate", cure, Distance.INSTANCE_TYPE
+    )
 
 
 def scale_down_protection(event: Quoted) -> str:

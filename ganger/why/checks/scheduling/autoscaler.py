@@ -141,6 +141,7 @@ def no_scale_up_finding(
     obstacle = obstacle or unknown_reason_obstacle(who)
     is_unknown = obstacle == unknown_reason_obstacle(who)
     clauses: list[Phrase] = [(_private_error(case, who, obstacle),)] if obstacle.provider_error else []
+    clauses += [(each,) for each in obstacle.details]
     if 0 < count < len(case.job.pending) + len(case.job.bound):
         clauses.append((f"{describe_pod_count(case, count)} {by_count(count, 'needs', 'need')} a new node",))
     commands = (obstacle.command,) if obstacle.command else ()
