@@ -124,7 +124,7 @@ def describe_harmful_damage(stream: str, fault: str) -> str:
 
 def describe_harmless_damage(stream: str, fault: str) -> str:
     return (
-        f"{fault}. The history of cluster {stream!r} is damaged there, and cannot be read. Its current "
+        f"{fault}. The history of cluster {stream!r} is damaged there, and cannot be read. Its present "
         "state is intact, so writes continue. Copy this store as evidence. Then repair it and run `ganger "
         "log verify`, or let a prune remove the damage. Until then, keep your backups, and make new ones "
         "with `ganger db backup --salvage FILE`"

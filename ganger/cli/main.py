@@ -64,7 +64,7 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Look into a store": {
         "history": "Print all events and scheduling attempts of an object.",
         "rejections": "List the rejections of gangs and Pods with their causes, or count them.",
-        "changes": "List the changes of a period that hurt a job, and the next runs that cannot start.",
+        "changes": "List the changes of a period that affected a job or its next run.",
         "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
         "diff": "Print what changed between two points in time.",
         "get": "Print objects as a table, JSON or YAML.",
