@@ -12,6 +12,7 @@ _MIN_BAR_WIDTH: Final = 0.4
 """The width in percent of a bar that would be too thin to see."""
 
 _VERBS: Final = {"waits": "waited", "runs": "ran"}
+_PRESENT_VERBS: Final = {"waits": "waiting", "runs": "running"}
 
 
 class BarPeriod(NamedTuple):
@@ -26,7 +27,7 @@ class BarPeriod(NamedTuple):
         """A description such as `ran for 3 hours from 14 Jan 06:43`."""
         begin = format_short_time(rfc3339(self.begin))
         if self.end is None:
-            return f"{self.kind} since {begin}"
+            return f"{_PRESENT_VERBS[self.kind]} since {begin}"
         return f"{_VERBS[self.kind]} for {format_duration(self.end - self.begin)} from {begin}"
 
 

@@ -141,7 +141,7 @@ def _wait_row(wait: FoldedWait) -> _Row:
         position=rejection.position,
         time=rejection.time,
         gang=rejection.gang,
-        outcome="Refused" if rejection.outcome == REFUSED else OUTCOME_LABELS[rejection.outcome],
+        outcome="Rejected" if rejection.outcome == REFUSED else OUTCOME_LABELS[rejection.outcome],
         text=rejection.cause_text if rejection.cause else unexamined,
         scheduler=rejection.scheduler,
         message=rejection.message,

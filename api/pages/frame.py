@@ -303,7 +303,7 @@ async def _error_page(request: Request, error: GangerError) -> Response:
     reply = await handle_ganger_error(request, error)  # logs errors of the server
     values = (
         _base_template_values(request, None)
-        | {"title": "Not shown"}
+        | {"title": "This page cannot be shown"}
         | await _redacted_error_values(request, error)
     )
     page = html_response("error.html", values, code=reply.status_code)

@@ -9,6 +9,7 @@ from fastapi import Request
 from pydantic import BaseModel, Field, StringConstraints
 
 from ganger.api.access import user_access_of
+from ganger.api.pages.cause_titles import cause_title
 from ganger.api.pages.frame import At, PageFrame
 from ganger.api.pages.gantt import longest_waits_template_values
 from ganger.api.pages.key_figures import KeyFigure, cluster_usage_figures
@@ -87,20 +88,6 @@ class _JobListRow(NamedTuple):
             notes.append(f"{format_gpus(self.waiting_gpus)} waiting")
         return notes
 
-    @property
-    def first_fact(self) -> str:
-        """Return why the job waits: the summary and first detail, plus the next after a colon."""
-        if self.cause is None:
-            return ""
-        text = self.cause.summary_with_standing
-        if self.cause.summary in self.cause.clauses:
-            return text
-        for index, clause in enumerate(self.cause.clauses):
-            text += f" {clause}" if index else f": {clause}"
-            if not clause.endswith(":"):
-                break
-        return text
-
 
 ORDERS: Final[Mapping[str, Callable[[_JobListRow], tuple[float | str, ...]]]] = {
     "job": lambda row: (row.job.namespace, row.job.name),
@@ -108,7 +95,7 @@ ORDERS: Final[Mapping[str, Callable[[_JobListRow], tuple[float | str, ...]]]] = 
     "gpus": lambda row: (-row.gpus,),
     "outlook": lambda row: (list(Outlook).index(row.outlook),) if row.outlook else (),
     "stage": lambda row: (list(Stage).index(row.cause.stage),) if row.cause else (),
-    "cause": lambda row: (row.cause.code,) if row.cause else (),
+    "cause": lambda row: (cause_title(row.cause.code),) if row.cause else (),
 }
 
 
@@ -235,7 +222,7 @@ def _headline_job_figures(rows: Sequence[_JobListRow], *, is_partial: bool) -> I
     if ages := [row.age for row in rows if row.waits and row.age is not None]:
         yield KeyFigure(format_duration(max(ages)) + more, "is the longest wait")
     running = sum(row.cause is None for row in rows)
-    yield KeyFigure(f"{running}{more}", by_count(running, "job runs", "jobs run"))
+    yield KeyFigure(f"{running}{more}", by_count(running, "job is running", "jobs are running"))
 
 
 def _unstarted_job_row(job: UnstartedJob, now: int) -> _JobListRow:

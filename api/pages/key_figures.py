@@ -62,12 +62,12 @@ def waiting_job_figures(answer: Explanation) -> Iterator[KeyFigure]:
         count = len(answer.holders) + answer.more_holders
         what = resource_display_name(answer.holders[0].resource)
         yield KeyFigure(
-            count_noun(count, "job"), f"{by_count(count, 'uses', 'use')} {what} that it could have"
+            count_noun(count, "job"), f"{by_count(count, 'is', 'are')} using {what} on its eligible nodes"
         )
     if answer.overtaken_by:
         count = len(answer.overtaken_by) + answer.more_overtakers
         jobs = f"{count}+ jobs" if answer.overtakers_cut_off else count_noun(count, "job")
-        yield KeyFigure(jobs, "came later and started first")
+        yield KeyFigure(jobs, "came later but started first")
 
 
 def started_job_figures(answer: Explanation, progress: PodSetProgress, life: JobLife) -> Iterator[KeyFigure]:
@@ -81,7 +81,7 @@ def started_job_figures(answer: Explanation, progress: PodSetProgress, life: Job
     ran = length_of(runs, parse_rfc3339(answer.at.time))
     nodes = count_noun(progress.nodes, "node")
     if life.periods[-1].activity is Activity.RUNS:
-        yield KeyFigure(format_duration(ran), f"on {nodes} so far")
+        yield KeyFigure(format_duration(ran), f"running on {nodes}")
     elif ran:
         yield KeyFigure(format_duration(ran), f"ran on {nodes}")
 

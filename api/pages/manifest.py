@@ -10,7 +10,7 @@ from ganger.history.group_origins import GroupOrigins
 from ganger.worker.cluster import Cluster
 
 _TRIMMED: Final = "only the fields that the log keeps"
-_STAND_IN: Final = "made by ganger to stand for this gang"
+_STAND_IN: Final = "created by ganger to represent this gang"
 
 
 class ShownManifest(NamedTuple):

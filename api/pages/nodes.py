@@ -143,7 +143,7 @@ def _headline_gpu_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iter
     if closed := sum(each.idle_gpus for each in nodes) - free:
         yield KeyFigure(_format_gpus(closed), "idle on nodes that are cordoned or not ready")
     if failed := sum(each.failed for each in nodes):
-        yield KeyFigure(_format_gpus(failed), "failed: in the capacity, but not allocatable")
+        yield KeyFigure(_format_gpus(failed), "failed (counted in capacity, but not allocatable)")
 
 
 def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:

@@ -112,7 +112,7 @@ def _describe_goal_verdict(answer: GoalVerdict) -> str:
     if answer.doubts:
         return answer.sentence
     if answer.nodes is None:
-        others = "" if answer.estimate is None else ", since jobs on other nodes miss the goal"
+        others = "" if answer.estimate is None else ", because jobs on other nodes miss the goal"
         return answer.sentence + others
     alone = answer.for_gpu_jobs_alone
     fewer = "" if alone is None else f" ({alone} if the jobs without GPUs ran on other nodes)"

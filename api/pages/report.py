@@ -20,7 +20,7 @@ from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.page_cache import make_timeout_check
 from ganger.api.pages.paging import paginate
-from ganger.api.pages.time_axis import Tick, axis_percent, time_ticks
+from ganger.api.pages.time_axis import Tick, axis_percent, duration_ticks, time_ticks
 from ganger.api.routers.report import PARTIAL_REPORT_NOTE
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import show_own_names
@@ -174,9 +174,9 @@ def _time_range_presets(begin: int, end: int, now: int | None) -> Iterator[tuple
 def _headline_report_figures(totals: Report) -> Iterator[KeyFigure]:
     hours, waits = totals.gpu_hours, totals.total.wait_seconds
     if hours.allocatable and totals.knows_free_gpus:
-        yield KeyFigure(format_percent(hours.allocated, hours.allocatable), "of the GPU-hours allocated")
+        yield KeyFigure(format_percent(hours.allocated, hours.allocatable), "of the GPU-hours were allocated")
         yield KeyFigure(
-            format_percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited"
+            format_percent(hours.idle_while_jobs_waited, hours.allocatable), "were idle while jobs waited"
         )
     if totals.total.jobs:
         yield KeyFigure(f"{totals.total.jobs:,}", "job created" if totals.total.jobs == 1 else "jobs created")
@@ -350,20 +350,26 @@ def report_table_values(
             "sort", sort, f"must be one of name, {', '.join(_COLUMNS)}, with or without - before it"
         )
     shown, pages = paginate(groups, after, ROWS_PER_PAGE)
+    longest = max((each.wait_seconds.mean for each in shown), default=0)
     return {
         "groupings": GROUPINGS,
         "heads": [(each.head, name) for name, each in columns.items()],
         "sort": sort,
-        "rows": list(_table_rows(shown, by, columns, page)),
+        "rows": list(_table_rows(shown, by, columns, page, longest)),
         "total": _ReportTableRow("total", "", _format_cells(report.total, columns)),
         "pages": pages,
+        "wait_ticks": duration_ticks(longest),
     }
 
 
 def _table_rows(
-    groups: Sequence[ReportGroup], by: GroupBy, columns: Mapping[str, _Column], page: PageFrame
+    groups: Sequence[ReportGroup],
+    by: GroupBy,
+    columns: Mapping[str, _Column],
+    page: PageFrame,
+    longest: float,
 ) -> Iterator[_ReportTableRow]:
-    longest = max((each.wait_seconds.mean for each in groups), default=0)
+    """Yield the rows. A mean wait of `longest` seconds fills the width of its chart."""
     for group in groups:
         parts, left = [], 0.0
         for part in _WAIT_PARTS:

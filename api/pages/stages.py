@@ -10,9 +10,9 @@ Tone = Literal["good", "bad", "held", "plain"]
 
 _TONES: Final[dict[Effect | None, Tone]] = {Effect.BLOCKS: "bad", Effect.CLEARED: "good", None: "plain"}
 _STATES: Final = {
-    Effect.BLOCKS: "blocks",
-    Effect.WAITS: "waits",
-    Effect.WOULD_BLOCK: "would block",
+    Effect.BLOCKS: "stopped here",
+    Effect.WAITS: "waiting here",
+    Effect.WOULD_BLOCK: "would stop here",
     Effect.UNKNOWN: "cannot tell",
     Effect.CLEARED: "clear",
 }
@@ -27,9 +27,12 @@ class StageInRow(NamedTuple):
 
 def css_tone_of(status: Effect | None, answer: Explanation) -> Tone:
     """Return the colour of a status in `answer`. A cause that passes by waiting is not red."""
-    if status is Effect.BLOCKS and answer.outlook is Outlook.WAITING:
-        return "held"
-    return _TONES.get(status, "held")
+    return _TONES.get(status and _as_experienced(status, answer), "held")
+
+
+def _as_experienced(status: Effect, answer: Explanation) -> Effect:
+    """Return `WAITS` for a cause that passes by waiting, and otherwise `status`."""
+    return Effect.WAITS if status is Effect.BLOCKS and answer.outlook is Outlook.WAITING else status
 
 
 def build_stage_row(answer: Explanation) -> list[StageInRow]:
@@ -42,7 +45,8 @@ def build_stage_row(answer: Explanation) -> list[StageInRow]:
     for stage in Stage:
         is_headline, status = stage is findings[0].stage, gravest.get(stage)
         if status is not None:
-            row.append(StageInRow(stage, _STATES[status], css_tone_of(status, answer), is_headline))
+            tone = css_tone_of(status, answer)
+            row.append(StageInRow(stage, _STATES[_as_experienced(status, answer)], tone, is_headline))
         elif is_reached:
             row.append(StageInRow(stage, _STATES[Effect.CLEARED], "good"))
         else:

@@ -13,6 +13,7 @@ from jinja2.runtime import Context
 from markupsafe import Markup, escape
 
 from ganger.api.pages import formatting
+from ganger.api.pages.cause_titles import cause_title
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.quota_bars import quota_bar_parts
 from ganger.api.pages.stages import build_stage_row, css_tone_of
@@ -21,10 +22,12 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN, count_noun
 from ganger.history.history import HistoryEntry
+from ganger.interpreting.findings.shown import ShownFinding
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
+from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.folded_tree import fold_tree, groups_of_headline
 from ganger.why.answer.shown_changes import change_lines, describe_search_limits
 from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait_time_and_attempts
@@ -71,6 +74,11 @@ def _event_summary_text(entry: HistoryEntry) -> str:
     return f"{entry.type} in another namespace" if entry.summary == HIDDEN else entry.summary_with_writer
 
 
+def _other_findings(shown: Explanation) -> list[tuple[str, ShownFinding]]:
+    others = answer.secondary_findings(shown)
+    return [(label, each) for label, each in others if answer.could_change_answer(each, shown)]
+
+
 def _insert_word_breaks(name: str) -> Markup:
     """Let a name such as `NodeResourcesFit` wrap before each of its words."""
     return Markup("<wbr>").join(_WORD.findall(name))
@@ -88,12 +96,13 @@ _environment.filters |= {
     "headline": answer.headline_of,
     "brief": answer.without_side_remarks,
     "caveat": answer.rival_jobs_caveat,
+    "cause_title": cause_title,
     "change_lines": change_lines,
     "search_limits": describe_search_limits,
     "folded_tree": fold_tree,
     "headline_groups": groups_of_headline,
     "tone": css_tone_of,
-    "other_findings": answer.secondary_findings,
+    "other_findings": _other_findings,
     "no_help": answer.no_remedy_message,
     "pod_counts": answer.format_pod_counts,
     "quotes": answer.agreement_text_by_quote,

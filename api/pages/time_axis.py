@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import chain, count
 from typing import Final, NamedTuple
 
+from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND
 
 MAX_TICKS: Final = 7
@@ -30,6 +31,16 @@ def time_ticks(begin_us: int, end_us: int) -> list[Tick]:
     """Return up to `MAX_TICKS` axis marks at round times. Midnight is labelled with its date."""
     times, label = next(each for each in _tick_candidates(begin_us, end_us) if len(each[0]) <= MAX_TICKS)
     return [Tick(axis_percent(time, begin_us, end_us), _format_tick_label(time, label)) for time in times]
+
+
+def duration_ticks(seconds: float) -> list[Tick]:
+    """Return up to `MAX_TICKS` axis marks at round durations, for an axis from 0 to `seconds`."""
+    end = round(seconds * SECOND)
+    short = (unit * factor for unit, factors, _ in _STEPS for factor in factors)
+    steps = chain(short, (30 * _DAY * 2**power for power in count()))
+    step = next(each for each in steps if end // each < MAX_TICKS)
+    marks = range(0, end + 1, step) if end >= step else (0, end)
+    return [Tick(axis_percent(each, 0, end), format_seconds(each / SECOND)) for each in marks]
 
 
 def axis_percent(time_us: int, begin_us: int, end_us: int) -> float:

@@ -35,6 +35,9 @@ from ganger.report.rows import Projection
 HEIGHT: Final = 100
 """The height of the chart in its own units, which are percent. A column is one unit wide."""
 
+_LABEL_HEIGHT: Final = 14
+"""The least distance between two labels of the scale, in percent."""
+
 _COLUMNS: Final = 160
 """About the most columns of a chart."""
 
@@ -74,7 +77,7 @@ class Chart(NamedTuple):
 
     `in_use`, `admitted`, `requested` and `allocatable` are SVG paths. `requested` is usage plus waiting
     demand; `admitted` is the same without jobs that a queue has not admitted. `scale` has the y-axis ticks,
-    in percent from the top. `shown` is the column of the selected time, if any.
+    in percent from the top, and `unit` says what they count. `shown` is the column of the selected time.
     """
 
     resource: str
@@ -85,6 +88,7 @@ class Chart(NamedTuple):
     requested: str
     allocatable: str
     scale: Sequence[Tick]
+    unit: str
     ticks: Sequence[Tick]
     shown: int | None = None
 
@@ -134,6 +138,7 @@ def build_chart(starts: range, times: Sequence[int], levels: Sequence[Level], re
         requested=_svg_step_path(requested, most, top),
         allocatable=_svg_step_path([each.allocatable for each in levels], most, top),
         scale=list(_y_axis_ticks(resource, most, top)),
+        unit=_describe_unit(resource, most, top),
         ticks=time_ticks(starts.start, starts.stop),
     )
 
@@ -204,7 +209,7 @@ def _y_coordinate(amount: float, allocatable: float, top: float) -> float:
     A large backlog would flatten the usage curve. So amounts up to `allocatable` get at least the lower half
     of the chart, and the upper half then has its own scale.
     """
-    if not 0 < 2 * allocatable < top:
+    if not _is_compressed(allocatable, top):
         share = amount / (top or 1)
     elif amount <= allocatable:
         share = amount / allocatable / 2
@@ -213,15 +218,26 @@ def _y_coordinate(amount: float, allocatable: float, top: float) -> float:
     return round(HEIGHT - HEIGHT * share, 1)
 
 
-def _y_axis_ticks(resource: str, allocatable: float, top: float) -> Iterator[Tick]:
-    """Yield a tick at the allocatable amount, and one at the chart's maximum if both labels fit."""
-    depth = _y_coordinate(allocatable, allocatable, top)
-    if top and depth >= HEIGHT / 5:
-        yield Tick(
-            0, _format_amount(resource, top) + (" (smaller scale)" if 0 < 2 * allocatable < top else "")
-        )
-    if allocatable:
-        yield Tick(depth, f"{_format_amount(resource, allocatable)} {resource_display_name(resource)}")
+def _is_compressed(allocatable: float, top: float) -> bool:
+    return 0 < 2 * allocatable < top
+
+
+def _y_axis_ticks(resource: str, allocatable: float, top: float) -> list[Tick]:
+    """Return ticks at zero, the allocatable amount, the maximum and halfway, as far as their labels fit."""
+    whole = allocatable or top
+    ticks: list[Tick] = []
+    for amount in (0, whole, top, *(() if whole % 2 else (whole / 2,))):
+        depth = _y_coordinate(amount, allocatable, top)
+        if all(abs(depth - each.percent) >= _LABEL_HEIGHT for each in ticks):
+            ticks.append(Tick(depth, _format_amount(resource, amount) if amount else "0"))
+    return sorted(ticks)
+
+
+def _describe_unit(resource: str, allocatable: float, top: float) -> str:
+    unit = "CPU cores" if resource == CPU else resource_display_name(resource)
+    if _is_compressed(allocatable, top):
+        return f"{unit} (the scale is compressed above {_format_amount(resource, allocatable)})"
+    return unit
 
 
 # What the chart of a cluster over time shows: a resource, GPU cards, or the number of jobs.
@@ -285,7 +301,9 @@ def choose_chart_view(
         every = [*view.resources, *resources]
         if chosen in (None, *view.resources):
             return view._replace(resources=every)
-        note = "This counts the requests of Pods. A job that waits in a queue mostly has none."
+        note = (
+            "This chart counts the requests of Pods. Most jobs that are waiting in a queue have no Pods yet."
+        )
         return _pod_requests_chart_view(moments, every, chosen)._replace(note=note)
     if not page.sees_all:
         return _pod_requests_chart_view(moments, resources, chosen)
@@ -315,9 +333,7 @@ def backlog_chart_view(
         return ChartView(
             resources, CARDS, cards, describe_guessed_gpu_shares(projection, times[0], times[-1])
         )
-    return ChartView(
-        resources, CARDS, cards, "Of the jobs that wait, only those of your namespaces are counted."
-    )
+    return ChartView(resources, CARDS, cards, "Only the waiting jobs of your namespaces are counted.")
 
 
 def _pod_requests_chart_view(

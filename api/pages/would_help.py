@@ -1,4 +1,4 @@
-"""The part of a page that lists remedies, and the page on which such a change is tried."""
+"""The part of a page that lists remedies, and the page that simulates one of them."""
 
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
@@ -14,7 +14,7 @@ from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
 from ganger.api.pages.frame import At, MarkedChange, PageFrame, page_router
 from ganger.api.pages.links import Links, object_path
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
-from ganger.api.pages.time_axis import axis_percent, time_ticks
+from ganger.api.pages.time_axis import Tick, axis_percent, time_ticks
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
@@ -30,7 +30,7 @@ from ganger.tables.object_output import format_json_or_yaml
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
 from ganger.whatif.remedy_simulation import AffectedJob, RemedySimulator, TriedHelp, proved_remedies_by_name
 from ganger.why.answer.explanation import BlamedChange, Explanation
-from ganger.why.answer.headline import headline_of, remedies_of
+from ganger.why.answer.headline import headline_of, offered_remedies, remedies_of
 from ganger.why.help_cache import HelpCache, HelpQuestion, url_names_of_changes
 from ganger.why.question import why
 
@@ -71,14 +71,17 @@ def remedies_template_values(
     another headline than the page's explanation (`shown`), the new headline replaces the old.
     """
     page.marked_changes = [_mark_of(page, each) for each in answer.changes or ()]
-    remedies = remedies_of(answer)
-    names = (name if name in linked else "" for name in url_names_of_changes(remedies))
-    listed = list(zip(remedies, names, strict=True))
+    every, offered = remedies_of(answer), offered_remedies(answer.would_help)
+    url_names = {
+        each.change: name if name in linked else ""
+        for each, name in zip(every, url_names_of_changes(every), strict=True)
+    }
+    offered_texts = {each.change for each in offered}
     return {
         "answer": answer,
         "corrects_headline": headline_of(answer).line != headline_of(shown).line,
-        "first": [(each, name) for each, name in listed if each.level == 1],
-        "further": [(each, name) for each, name in listed if each.level > 1],
+        "first": [(each, url_names[each.change]) for each in offered],
+        "further": [(each, url_names[each.change]) for each in every if each.change not in offered_texts],
     }
 
 
@@ -124,11 +127,11 @@ def what_if(
 
 
 class TwoCurves(NamedTuple):
-    """Two SVG paths (100 by 100) of an amount over time, without and with a remedy. `most` is the maximum."""
+    """Two SVG paths (100 by 100) of an amount over time, without and with a remedy."""
 
     label: str
     kind: str
-    most: str
+    scale: Sequence[Tick]
     without: str
     changed: str
 
@@ -159,16 +162,16 @@ class RemedyComparisonView:
             never += f" within {format_duration(self._length)}"
         if self._tried.change.is_wait_for_jobs:
             return (
-                f"Waiting changes nothing: "
+                f"If you only wait, "
                 f"{name} {never if start is None else f'starts {_start_delay_text(start)}'}."
             )
         if start is None:
-            return f"{name} {never} in this simulation, even with the change."
+            return f"{name} {never} in this simulation, even with the remedy."
         part = f", with {start.pods} of {start.pods + start.pending_pods} Pods" if start.pending_pods else ""
         if without is None:
-            return f"{name} starts {_start_delay_text(start)}{part}. Without the change it {never}."
+            return f"{name} starts {_start_delay_text(start)}{part}. Without the remedy, it {never}."
         if _start_delay_text(start) == _start_delay_text(without):
-            return f"{name} starts {_start_delay_text(start)}{part}. It also starts then without the change."
+            return f"{name} starts {_start_delay_text(start)}{part}. The remedy makes no difference."
         return f"{name} starts {_start_delay_text(start)} instead of {_start_delay_text(without)}{part}."
 
     @property
@@ -191,11 +194,12 @@ class RemedyComparisonView:
         changed = [each.changed.get(resource, _NO_AMOUNTS) for each in moments]
         for label, kind, amount in (
             ("in use", "runs", attrgetter("in_use")),
-            ("waited for", "waits", attrgetter("waiting")),
+            ("requested and waiting", "waits", attrgetter("waiting")),
         ):
             most = max(max(amount(each), each.allocatable) for each in (*without, *changed))
             paths = (self._svg_step_path(list(map(amount, course)), most) for course in (without, changed))
-            yield TwoCurves(label, kind, format_amount(resource, most), *paths)
+            scale = [Tick(0, format_amount(resource, most))] if most else []
+            yield TwoCurves(label, kind, [*scale, Tick(100, "0")], *paths)
 
     def bars(self, jobs: Sequence[AffectedJob]) -> BarChart:
         """Build a bar chart of the first few affected jobs, each with a row without and with the remedy."""
@@ -236,7 +240,7 @@ def _describe_gain_or_loss(job: AffectedJob) -> str:
         least = "over " if left_waiting * longer > 0 else ""
         return f"waits {least}{format_duration(abs(longer))} {'longer' if longer > 0 else 'less'}"
     if left_waiting:
-        return "does not start" if left_waiting > 0 else "no longer waits"
+        return "does not start" if left_waiting > 0 else "is no longer waiting"
     return "waits about as long"
 
 

@@ -11,7 +11,7 @@ const TRY_AGAIN = [429, 502, 503, 504];
 async function refresh(link) {
   const reply = await load(link);
   if (!reply || TRY_AGAIN.includes(reply.status)) {
-    document.querySelector("#search b").textContent = "The server is busy or away. At its last answer,";
+    document.querySelector("#search b").textContent = "The server is busy or unreachable. When it last answered,";
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     return;
   }
