@@ -200,15 +200,12 @@ class ChangeLine(NamedTuple):
         return f"{lead}: {self.summary} ({where}){mark}"
 
     def describe_part_to_undo(self, *, all_positions: bool = False) -> str:
-        """Say which part of a larger operation matters to the job: `uncordoning n2 is enough`."""
+        """Say which part of a larger operation matters to the job: `uncordoning n2 is enough, see position 7`."""
         positions = self._list_positions(all_positions=all_positions)
-        if not self.cordoned_nodes:
-            undoing = f"undoing the part at {positions}"
-        elif all_positions:
-            undoing = f"uncordoning {', '.join(self.cordoned_nodes)} ({positions})"
-        else:
-            undoing = f"uncordoning {first_few(self.cordoned_nodes)}"
-        return f"{undoing} is enough" if self.is_only_cause else f"{undoing} is part of the remedy"
+        verdict = "is enough" if self.is_only_cause else "is part of the remedy"
+        if self.cordoned_nodes:
+            return f"uncordoning {first_few(self.cordoned_nodes)} {verdict}, see {positions}"
+        return f"undoing the part at {positions} {verdict}"
 
     def _list_positions(self, *, all_positions: bool) -> str:
         positions = [str(each) for each in self.positions]
