@@ -200,7 +200,7 @@ class ChangeLine(NamedTuple):
         return f"{lead}: {self.summary} ({where}){mark}"
 
     def describe_part_to_undo(self, *, all_positions: bool = False) -> str:
-        """Say which part of a larger operation matters to the job: `uncordoning n2 is enough, see position 7`."""
+        """Say which part of a larger operation the job needs undone, with its positions."""
         positions = self._list_positions(all_positions=all_positions)
         verdict = "is enough" if self.is_only_cause else "is part of the remedy"
         if self.cordoned_nodes:
