@@ -10,7 +10,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import count_noun, first_few
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
 from ganger.history.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.history.times.present import OVERDUE_US, is_imported_record
@@ -20,7 +20,7 @@ from ganger.store.log import EventLog
 from ganger.store.skipped_damage import skipped_events, skipping_damage
 from ganger.worker.cluster import Cluster
 
-MAX_GAP_NOTES: Final = 3
+MAX_GAP_NOTES: Final = 2
 
 
 def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap]:
@@ -78,11 +78,11 @@ def asking_about_moment(cluster: Cluster) -> Iterator[None]:
 
 
 def describe_gaps(gaps: Sequence[NotWatched]) -> list[str]:
-    """Return a sentence for each of the first gaps, and one that counts the others."""
-    notes = [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps[:MAX_GAP_NOTES]]
-    if len(gaps) > MAX_GAP_NOTES:
-        notes.append(f"The record has {count_noun(len(gaps) - MAX_GAP_NOTES, 'more gap')} in this time.")
-    return notes
+    """Return a sentence for each gap. Of many gaps, one note gives the number, and describes the longest."""
+    if len(gaps) <= MAX_GAP_NOTES:
+        return [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps]
+    longest = max(gaps, key=lambda gap: (gap.until is None, (gap.until or 0) - gap.since))
+    return [f"The record has {len(gaps)} gaps in this period. In the longest, {describe_watch_gap(longest)}."]
 
 
 def describe_gaps_at(cluster: Cluster, at: int, state: State | None = None) -> tuple[str, ...]:

@@ -100,7 +100,7 @@ class NodeFilter(Filter):
     def describe_blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """Return the property of `node` that blocks the Pod; None if there is none."""
         return (
-            NodeTrait("is", self.node_is or f"refused by {self.name}")
+            NodeTrait("is", self.node_is or f"rejected by {self.name}")
             if self.rules_out(node, shape)
             else None
         )

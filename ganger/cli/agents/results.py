@@ -203,6 +203,7 @@ class ToolVictims(ToolData):
     text: str
     jobs: list[str]
     cause: Shared
+    detail: Shared = Field("")
     remedy: Shared = None
 
 

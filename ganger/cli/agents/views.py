@@ -74,6 +74,7 @@ def why_result_fields(told: Explanation) -> Fields:
         summary=headline_of(told).line + counts,
         warnings=[ToolWarning.fields_of(each, about=about) for about, each in warnings],
         stops=_stop_sentences(told),
+        changes=[each for each in told.changes or () if not each.is_new_job],
         would_help=remedies_of(told),
         holders=told.holders[:_MAX_CAPACITY_USERS],
         notes=[*staleness_notes(told.not_watched), *_remedy_search_notes(told)],

@@ -19,7 +19,13 @@ from ganger.questions.targets import PeriodQuery
 @click.option("--since", type=MomentParam(), help="Start at this time (18:00) or age, or after a position.")
 @click.option("--until", type=MomentParam(), help="End at this time, age or position.")
 @click.option("--all", "with_harmless", is_flag=True, help="Also list the changes that affected no job.")
-@click.option("-A", "--all-namespaces", is_flag=True, expose_value=False, help="This is the default.")
+@click.option(
+    "-A",
+    "--all-namespaces",
+    is_flag=True,
+    expose_value=False,
+    help="Accepted for convenience. All namespaces are always included.",
+)
 @click.option(
     "--deadline",
     type=options.SecondsParam(),

@@ -48,8 +48,8 @@ def command(
 ) -> None:
     """Print where ganger and the scheduler of a cluster decide differently.
 
-    Either the scheduler has refused Pods that ganger would start, or it has bound a Pod to a node that
-    ganger's filters refuse. `-o yaml` prints the smallest manifests that reproduce each case, as one List for
+    Either the scheduler has rejected Pods that ganger would start, or it has bound a Pod to a node that
+    ganger's filters reject. `-o yaml` prints the smallest manifests that reproduce each case, as one List for
     `ganger apply`. Exit code 1: there is a disagreement; 2: none was found, but a part of the log is damaged.
     """
     from ganger.cli.source.backends import open_for_reading

@@ -29,7 +29,7 @@ from ganger.questions.targets import NameQuery
 @click.option(
     "--explain/--no-explain",
     default=None,
-    help="Add the cause that `why` finds at the start of each wait. Default: only in the table.",
+    help="Add the cause that `why` finds at the start of each wait. The table has it by default.",
 )
 @click.option(
     "--deadline",

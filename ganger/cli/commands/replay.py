@@ -34,7 +34,9 @@ if TYPE_CHECKING:
 )
 @click.option("-n", "--namespace", metavar="NAME", help="The namespace of --for.")
 @click.option("--since", type=MomentParam(), help="Print only the steps from this position, time or age on.")
-@click.option("--until", type=MomentParam(), help="End at this position, time or age, with its whole batch.")
+@click.option(
+    "--until", type=MomentParam(), help="Stop after the batch of events at this position, time or age."
+)
 @click.option(
     "--against-current",
     is_flag=True,

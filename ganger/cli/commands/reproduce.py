@@ -53,12 +53,12 @@ def command(
     """Print the fewest objects that still give the answer of `why` for a job.
 
     The result is a List in YAML, which `why -f` reads. It gives the same outlook, cause and shortage, or the
-    same crash. It keeps an example of each obstacle, and what `why` names under "Changed". For Pods and
-    native groups, `apply -f` takes the List, and `run` gives the rejection. Like a dump, it has no Secret,
-    `env` or command line.
+    same crash. It keeps an example of everything that is in the job's way, and the objects that `why` names
+    under "Changed". For Pods and native groups, you can also load the List with `apply -f`, and `run` then
+    rejects the job again. Like a dump, the List has no Secret, `env` or command line.
 
-    Without --at, a job that has since started or was deleted is taken at its last rejection. Exit code 2: the
-    job is not waiting and was never rejected, or objects alone cannot reproduce its cause.
+    If the job has started or was deleted, ganger reproduces its last rejection, unless you give --at.
+    Exit code 2: the job is not waiting and was never rejected, or objects alone cannot reproduce its cause.
     """
     from ganger.questions.local_questions import LocalQuestions
     from ganger.reproduce.reproduce import NotReproducible

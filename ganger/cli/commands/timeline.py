@@ -58,7 +58,7 @@ def command(
 
     There are charts for GPUs, other devices, cpu and memory. `in use` is scaled to the capacity of the nodes,
     and `waiting` to its own peak. For a gang or a Pod, the charts begin at its creation, and show its
-    scheduling attempts and the jobs that occupied suitable nodes.
+    scheduling attempts and the jobs that occupied eligible nodes.
     """
     from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_column_count, render_timeline
 

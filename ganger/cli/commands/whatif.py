@@ -65,7 +65,7 @@ def _validate_duration_option(
 @click.option("--drain", metavar="NODE", multiple=True, help="Drain a node; can be repeated.")
 @click.option("--add-nodes", metavar="N", type=int, multiple=True, help="Add N nodes; can be repeated.")
 @click.option("--like", metavar="NODE", multiple=True, help="The node to copy, once for each --add-nodes.")
-@click.option("--all-waiting", is_flag=True, help="List all jobs that still wait, not only five causes.")
+@click.option("--all-waiting", is_flag=True, help="List every job that would still be waiting.")
 @click.option(
     "--require-start",
     is_flag=True,
@@ -75,7 +75,7 @@ def _validate_duration_option(
     "--dry-run",
     type=click.Choice(["none", "server"]),
     default="none",
-    help="With server, the API server checks and completes the manifests of -f. It stores nothing.",
+    help="With --dry-run=server, the API server checks and completes the manifests of -f. It stores nothing.",
 )
 @options.namespace_option
 @click.option(

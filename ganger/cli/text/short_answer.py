@@ -201,7 +201,8 @@ def add_quoted_messages(
         page.add_labelled("Said by", "; ".join(filter(None, (who, opinion))))
         if quote.message:
             _add_message(page, answer, room, "", quote.message)
-    is_unsaid = not (quotes or answer.placed or answer.before is not None)
+    is_in_queue = any(each.stage is Stage.QUEUE and each.is_blocking for each in answer.findings[:1])
+    is_unsaid = not (quotes or answer.placed or answer.before is not None or is_in_queue)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_not_yet_shown(
         answer, quotes, answer.summary if has_message else "", is_whole=room is None
@@ -215,7 +216,7 @@ def add_quoted_messages(
         and answer.waiting_for_nodes_since is not None
         and not (warnings or has_nodes)
     ):
-        page.add_field_if_set("Said by", "ganger found no message from its scheduler")
+        page.add_field_if_set("Message", "ganger found none from its scheduler")
     _add_warnings(page, answer, room, warnings[: None if room is None else _MAX_WARNINGS])
 
 

@@ -5,7 +5,7 @@ not enough: a full queue and full nodes can be two waits. What is known has two 
 
 - The check or the outlook has declared it in `ends_with`. A gang lacks a member because a ResourceQuota
   refuses that Pod, so "it has too few Pods" ends with the quota's finding.
-- In the reader's words, the later finding has no fact that an earlier finding lacks.
+- In the reader's words, the later finding has the same cause as an earlier finding.
 
 The messages of other programs are never left out by this: a view quotes them beside the findings.
 """
@@ -47,4 +47,4 @@ def mark_repeats(findings: Iterable[ShownFinding]) -> tuple[ShownFinding, ...]:
 def _says_the_same(earlier: ShownFinding, later: ShownFinding) -> bool:
     if later.shortage:
         return later.clauses[0] in earlier.clauses  # the further clauses only explain that count
-    return later.summary == earlier.summary and set(later.clauses) <= set(earlier.clauses)
+    return later.summary == earlier.summary

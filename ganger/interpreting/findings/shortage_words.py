@@ -22,7 +22,7 @@ from ganger.interpreting.findings.shortage import (
 from ganger.interpreting.findings.shortage_resources import amount_with_name, is_devices, is_host_port
 
 MAX_TRAITS: Final = 4
-_MAX_CHARS_OF_OBSTACLES: Final = 90
+_MAX_CHARS_OF_OBSTACLES: Final = 60
 """A summary names a second obstacle only if both together are no longer than this."""
 _PLURAL_VERBS: Final = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
@@ -45,7 +45,8 @@ def describe_shortage(shortage: NodeShortage) -> Phrase:
     within = ", within" if row.unit is Unit.AMOUNT else " in"
     need = f"{_need_text(row, shortage.horizon)}{within} one {topology.noun}"
     best = f"the best {topology.noun}, {topology.domain}, {_domain_room_text(row, shortage.horizon)}"
-    return (*_subject(shortage, row, "needs"), f" {need}, and {best}{_because_text(row, shortage.horizon)}")
+    obstacles = _obstacles_text(row, shortage.horizon)
+    return (*_subject(shortage, row, "needs"), f" {need}, and {best}{obstacles and f' because {obstacles}'}")
 
 
 def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
@@ -120,8 +121,10 @@ def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
     if row.requests[row.resource] > row.largest_after_daemons and row.unit is not Unit.AMOUNT:
         return (*_subject(shortage, row, "requests"), f" {_oversized_text(row, where)}")
     need = _need_text(row, shortage.horizon)
-    room = _room_text(row, shortage.horizon) + _because_text(row, shortage.horizon)
-    return (*_subject(shortage, row, "needs"), f" {need}{where}, and {room}")
+    if obstacles := _obstacles_text(row, shortage.horizon):
+        left = f", so only {_room_of(row, shortage.horizon)} can be used" if row.usable else ""
+        return (*_subject(shortage, row, "needs"), f" {need}{where}, but {obstacles}{left}")
+    return (*_subject(shortage, row, "needs"), f" {need}{where}, and {_room_text(row, shortage.horizon)}")
 
 
 def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
@@ -258,13 +261,14 @@ def _none_usable_text(row: ShortageRow) -> str:
     return by_count(count, "cannot use the only suitable node", f"can use none of the {count} suitable nodes")
 
 
-def _because_text(row: ShortageRow, horizon: Horizon) -> str:
-    """Return ` because n1 is cordoned` if unusable nodes are what the job lacks; otherwise nothing."""
+def _obstacles_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return `n1 is cordoned` if unusable nodes are what the job lacks; otherwise nothing."""
     named = _deciding_obstacles(row, horizon)
     if not named:
         return ""
-    more = ", among other causes" if len(named) < len(_obstacles_of_need(row)) else ""
-    return f" because {' and '.join(map(describe_nodes, named))}{more}"
+    others = sum(len(nodes.names) for nodes in _obstacles_of_need(row) if nodes not in named)
+    more = f", and {others} more {by_count(others, 'is', 'are')} not eligible" if others else ""
+    return " and ".join(map(describe_nodes, named)) + more
 
 
 def _deciding_obstacles(row: ShortageRow, horizon: Horizon) -> Sequence[NodesWithTrait]:

@@ -72,7 +72,7 @@ def commands_to_manifest_edits(remedy: Remedy, absent: Collection[Ref]) -> Remed
     phrase = remedy.phrase
     for ref, edits in changes.items():
         whose = ("the manifest",) if len(changes) == 1 and ref in phrase else ("the manifest of ", ref)
-        phrase = (*phrase, " (in ", *whose, f", {' and '.join(edits) or 'make this change'})")
+        phrase = (*phrase, ". In ", *whose, f", {' and '.join(edits) or 'make this change'}")
     return replace(remedy, phrase=phrase, commands=others)
 
 

@@ -86,7 +86,7 @@ class OverdueEvictionCheck(Check):
         summary: Phrase = ("it needs the quota that Kueue has not released after evicting ", stalled.job)
         clauses = [stalled.clause]
         if key == queued.workload.key:
-            summary = ("Kueue evicted it, but has not put it back into its queue",)
+            summary = ("Kueue has not put its evicted Workload back into the queue",)
             clauses = [(dead.ref, f" keeps its quota, although {dead.reason} and no Pod is running")]
         yield Finding(
             code=self.codes[0],
