@@ -132,12 +132,12 @@ def _difference_of_other_nodes(
 def _describe_missing_label(
     difference: LabelDifference, wanted: Requirement, nodes: Sequence[NodeFacts]
 ) -> str:
-    """Return a text such as `no node has the label pool=trainig (did you mean training?)`."""
+    """Return a text such as `no node has the label pool=trainig (did you mean pool=training?)`."""
     which, text = "no node", selector_text((wanted,))
     if any(selects_labels((wanted,), node.labels) for node in nodes):
         which, nodes = f"no node with {selector_text(difference.met)}", difference.nearest
     if (meant := difference.correct_typo(wanted)) is not None:
-        correction = meant.values[0] if meant.key == wanted.key else meant.key
+        correction = f"{meant.key}={meant.values[0]}" if meant.key == wanted.key else meant.key
         return f"{which} has the label {text} (did you mean {correction}?)"
     if values := Counter(node.labels[wanted.key] for node in nodes if wanted.key in node.labels):
         return (

@@ -22,6 +22,7 @@ from ganger.interpreting.findings.shortage import Horizon
 from ganger.interpreting.findings.shown import ShownFinding, ShownWarning
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
+    Headline,
     agreement_text_by_quote,
     could_change_answer,
     describe_remedy,
@@ -79,9 +80,9 @@ def add_causes(
 
     Blocking causes have priority: the counts and the checks that passed appear only if lines are left.
     """
-    clauses, others, width = headline_of(answer).clauses, secondary_findings(answer), page.fact_width
+    headline, others, width = headline_of(answer), secondary_findings(answer), page.fact_width
     if room is None:
-        passages = [("Because", wrap_lines(each, width)) for each in clauses]
+        passages = [(headline.label, wrap_lines(each, width)) for each in headline.clauses]
         passages += [(label, wrap_lines(fact, width)) for label, each in others for fact in _facts_of(each)]
         page.add_field_if_set(*counts)
     else:
@@ -91,11 +92,11 @@ def add_causes(
             if each.level == 1 and could_change_answer(each, answer)
         ]
         left = page.scale_line_count(min(room.causes, _LINES_WITH_NOTES)) - len(page.lines)
-        causes, is_cut = _fit_causes_to_lines(page, clauses, others, left)
+        causes, is_cut = _fit_causes_to_lines(page, headline, others, left)
         if is_cut:  # notes go before a cause is cut
             kept = [each for each in others if not each[1].is_about_unread]
             causes, _ = _fit_causes_to_lines(
-                page, clauses, kept, page.scale_line_count(room.causes) - len(page.lines)
+                page, headline, kept, page.scale_line_count(room.causes) - len(page.lines)
             )
         left = 0 if is_cut else left - sum(len(lines) for _, lines in causes)
         if len(lines := wrap_lines(counts[1], width)) <= left:
@@ -126,7 +127,7 @@ def _shorten_if_passing(answer: Explanation, finding: ShownFinding) -> ShownFind
 
 
 def _fit_causes_to_lines(
-    page: TextLines, clauses: Sequence[str], others: Sequence[tuple[str, ShownFinding]], max_lines: int
+    page: TextLines, headline: Headline, others: Sequence[tuple[str, ShownFinding]], max_lines: int
 ) -> tuple[list[tuple[str, list[str]]], bool]:
     """Fit the causes and unchecked findings into `max_lines`; return them, and whether a cause was cut.
 
@@ -141,14 +142,12 @@ def _fit_causes_to_lines(
     ]
 
     def labelled_passages(most: int | None) -> Iterator[tuple[str, list[str]]]:
-        yield (
-            "Because",
-            [line for each in clauses for line in wrap_lines(each, width, most and max(most, brief + 1))],
-        )
+        longest = most and max(most, brief + 1)
+        yield headline.label, [line for each in headline.clauses for line in wrap_lines(each, width, longest)]
         for label, each in causes[:_MAX_OTHER_CAUSES]:
             for fact in _facts_of(each)[: min(most or _MAX_OTHER_FACTS, _MAX_OTHER_FACTS)]:
                 yield label, wrap_lines(fact, width, most)
-        yield _DOUBTS_LABEL, wrap_lines("; ".join(doubts), width, min(most or brief, brief))
+        yield _DOUBTS_LABEL, wrap_lines("; ".join(doubts), width, min(most or brief + 1, brief + 1))
 
     for most in (None, *range(max_lines, 0, -1)):
         if sum(len(lines) for _, lines in labelled_passages(most)) <= max_lines:
@@ -198,7 +197,7 @@ def add_quoted_messages(
         if room is not None and not (quote.message or opinion):
             continue
         who = ", ".join(filter(None, (quote.by, format_time_since(answer, quote.since, exact=exact))))
-        page.add_labelled("Said by", "; ".join(filter(None, (who, opinion))))
+        page.add_labelled("Said by", f"{who} ({opinion})" if opinion else who)
         if quote.message:
             _add_message(page, answer, room, "", quote.message)
     is_in_queue = any(each.stage is Stage.QUEUE and each.is_blocking for each in answer.findings[:1])
@@ -208,15 +207,11 @@ def add_quoted_messages(
         answer, quotes, answer.summary if has_message else "", is_whole=room is None
     )
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
+    awaits_scheduler = all(each.stage is Stage.SCHEDULING for each in answer.findings[:1]) and not has_nodes
     if has_message and answer.summary:
         _add_message(page, answer, room, "Message", answer.summary)
-    elif (
-        is_unsaid
-        and not has_message
-        and answer.waiting_for_nodes_since is not None
-        and not (warnings or has_nodes)
-    ):
-        page.add_field_if_set("Message", "ganger found none from its scheduler")
+    elif is_unsaid and awaits_scheduler and answer.waiting_for_nodes_since and not (has_message or warnings):
+        page.add_field_if_set("Scheduler", "ganger found no message from its scheduler")
     _add_warnings(page, answer, room, warnings[: None if room is None else _MAX_WARNINGS])
 
 

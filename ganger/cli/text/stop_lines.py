@@ -14,11 +14,8 @@ def stops_line(answer: Explanation) -> str:
         return summary.text
     last = answer.stops[-1]
     when = format_past_time(answer, last.time, exact=False)
-    if not summary.is_last_told:
-        return f"{summary.text}; {when} it {last.text}"
-    if summary.count > 1:
-        return f"{summary.text}, most recently {when}{_first_pod_suffix(last)}"
-    return f"{summary.text}, {when}{_first_pod_suffix(last)}"
+    lead = f"{summary.text}, {'most recently ' if summary.count > 1 else ''}{when}"
+    return lead + (_first_pod_suffix(last) if summary.is_last_told else f", when it {last.text}")
 
 
 def all_stop_lines(answer: Explanation) -> list[str]:

@@ -40,6 +40,7 @@ from ganger.why.answer.headline import (
     agreement_text_by_quote,
     format_pod_counts,
     headline_of,
+    is_stop_told,
     note_not_yet_shown,
     waits_or_may_not_run,
 )
@@ -109,7 +110,9 @@ def _add_causes_and_remedies(
     if has_tree and not is_counted:
         add_short_group_tree(page, answer)
     is_only_eviction = answer.evicted is not None and answer.job is None and len(answer.stops) == 1
-    has_stop_line = bool(answer.stop_summary) and not is_only_eviction
+    has_stop_line = (
+        bool(answer.stop_summary) and not is_only_eviction and (is_whole or not is_stop_told(answer))
+    )
     if has_stop_line:
         add_stops(page, answer, lists_all=exact)
     if in_doubt:

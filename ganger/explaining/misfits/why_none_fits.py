@@ -108,7 +108,9 @@ def _explain_by_filters(
     if rules and not _is_node_filter_reason(first):
         closed = describe_nearly_suitable(each for each in near if each.kind is not CauseKind.RESOURCES)
         sentences = _describe_reasons(state, shape, nodes, rules, is_after_own)
-        reasons = (*sentences, *_describe_full_nodes(shape, true_reasons))
+        reasons = tuple(map(phrase, sentences)) + tuple(
+            map(phrase, _describe_full_nodes(shape, true_reasons))
+        )
         found = WhyNoneFits(kind, reasons, tuple(closed), resource, near_node_and_pod_subjects(near))
         return _with_nomination_reason(state, found, nodes.blocking_nominated_pods() if nodes else ())
     if near:

@@ -18,6 +18,7 @@ from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.read_kinds.events import is_eviction_event
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 
+_BECAUSE: Final = "Because"
 _LABELS: Final = {
     Effect.BLOCKS: "Also",
     Effect.WAITS: "Also",
@@ -33,10 +34,13 @@ _SIDE_REMARKS: Final = re.compile(
 _WAITING_VERDICTS: Final = (VerdictKind.UNSCHEDULABLE, VerdictKind.GATED, VerdictKind.PENDING)
 """The verdicts that add nothing to `is waiting` or `cannot start`."""
 
+_CODES_OF_AUTOSCALER: Final = (Code.SCHEDULING_NO_SCALE_UP, Code.SCHEDULING_NODE_COMING)
 _CONDITIONS_OF_WAITING: Final = ("Available=False", "PodsReady=False")
 _CONDITIONS_OF_FAILURE: Final = ("Failed=True", "FailureTarget=True")
 
 _MAX_OFFERED_REMEDIES: Final = 4
+_TELLING_END: Final = 80
+"""A condition repeats a quoted message that has so many of its last characters. Their leads often differ."""
 
 _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 """The findings that still matter for a job that has started."""
@@ -53,6 +57,8 @@ class Headline(NamedTuple):
     summary: str
     clauses: tuple[str, ...]
     status: Effect | None
+    label: str = "Details"
+    """The word before the clauses. It is `Because` if they are the figures behind a count."""
 
     @property
     def line(self) -> str:
@@ -74,9 +80,10 @@ def headline_of(answer: Brief) -> Headline:
         if answer.verdict is not VerdictKind.DELETED:
             state = _state_with_outlook(answer, main, state)
         summary = "" if main.summary == f"it {state}" else main.summary
-        return Headline(name, state, summary, _headline_clauses(answer, main), main.status)
+        headline = Headline(name, state, summary, _headline_clauses(answer, main), main.status)
+        return headline._replace(label=_BECAUSE) if main.shortage else headline
     if waits_or_may_not_run(answer):  # as from an older server
-        return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS)
+        return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS, _BECAUSE)
     has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
     has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
     return Headline(name, state, "", (), Effect.CLEARED if has_started and not has_ended else None)
@@ -172,6 +179,13 @@ def describe_job_state(answer: Brief) -> str:
     if may_have_run and not answer.started:
         return "may not be running" if answer.started is None else "is not running"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
+
+
+def is_stop_told(answer: Brief) -> bool:
+    """Return True if the job has failed by its only stop, which the headline and its details describe."""
+    stops = answer.stop_summary
+    is_only_stop = bool(stops and stops.is_last_told and stops.count == 1 and not stops.cures)
+    return is_only_stop and any(map(_says_job_has_failed, answer.findings[:1]))
 
 
 def _says_job_has_failed(finding: ShownFinding) -> bool:
@@ -322,7 +336,8 @@ def warnings_not_yet_shown(
     warnings = []
     for same in by_reason.values():
         newest, text = same[0], _normalize_message(same[0].message)
-        if not any(text and (text in each or text.endswith(each)) for each in shown_texts):
+        telling = text[-_TELLING_END:] if newest.condition else text
+        if not any(text and (telling in each or text.endswith(each)) for each in shown_texts):
             first, more = (
                 Ref.parse(newest.objects[0]),
                 len({ref for each in same for ref in each.objects}) - 1,
@@ -339,6 +354,8 @@ def _repeats_headline(warning: ShownWarning, answer: Brief, quotes: Sequence[Sho
         return False
     if warning.condition in _CONDITIONS_OF_FAILURE:
         return any(map(_says_job_has_failed, answer.findings))
+    if main.code in _CODES_OF_AUTOSCALER and warning.reason == VerdictKind.UNSCHEDULABLE:
+        return True
     is_quoted_rejection = any((each.by, each.reason) == (warning.by, warning.reason) for each in quotes)
     is_counted = bool(main.shortage) and main.stage is Stage.SCHEDULING and main.agrees is not False
     return warning.condition in _CONDITIONS_OF_WAITING or (is_quoted_rejection and is_counted)

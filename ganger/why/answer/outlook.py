@@ -101,10 +101,9 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
     if not (prospect.is_tested and prospect.outlook is Outlook.STUCK and findings[0].is_blocking):
         return list(findings)
     if prospect.remains is None:
-        main, *others = findings
-        stuck_ahead = ("a job ahead of it cannot start",)
+        main, stuck_ahead = findings[0], ("a job ahead of it cannot start",)
         kept = () if main.shortage else (main.summary,)
-        return [replace(main, summary=stuck_ahead, members=()).with_first_clauses(kept), *others]
+        return [replace(main, summary=stuck_ahead, members=()).with_first_clauses(kept), *findings[1:]]
     if findings[0].code == Code.SCHEDULING_HELD_BY_TERMINATING:
         return list(findings)  # those Pods are still on the copy, where their check does not run
     from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way

@@ -65,7 +65,10 @@ def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
             )
             cards = f" {'on' if lost else 'with'} {format_gpus(gpus)} {gpu_noun(gpus)}" if gpus else ""
             words[0] += lost + cards
-        if final := [(Ref.parse(each.subject),) for each in loses if each.is_final]:
+        final = [(Ref.parse(each.subject),) for each in loses if each.is_final]
+        if len(final) == len(loses) > 1:
+            words.append("these jobs do not restart")
+        elif final:
             words.append(audience.render(("ends ", *join_first_few(final), " for good")))
     if remedy.may_preempt and not (remedy.evicts or remedy.proved or remedy.remains):
         words.append(audience.render(("can preempt ", *join_first_few((job,) for job in remedy.may_preempt))))

@@ -344,7 +344,7 @@ def _with_nodes_for_jobs_ahead(
     if more is None:
         return remedy
     return replace(
-        remedy, phrase=(*remedy.phrase, f", or {remedy.for_job + more} to serve the jobs ahead too")
+        remedy, phrase=(*remedy.phrase, f", or {remedy.for_job + more} so that the jobs ahead of it fit too")
     )
 
 

@@ -252,7 +252,7 @@ class GenericControllerFaultCheck(Check):
                 and facts.operator_status is not None
                 and facts.reports_progress(OperatorProgress.WAITS)
             ):
-                cause = (part.ref, f" is not progressing because {facts.operator_status.meaning}")
+                cause: Phrase = (part.ref, f" is not progressing because {facts.operator_status.meaning}")
                 yield _reported_fault_finding(case, part, cause, facts.operator_status.said)
                 return
         if (warning := newest_warning_since_last_pod(case, parts)) is not None and not case.cached(

@@ -134,7 +134,9 @@ def _reported_reservation_findings(case: Case) -> Iterator[Finding]:
             code=ReservedForOthersCheck.codes[0],
             status=Effect.WAITS,
             summary=("ganger schedule has reserved the free capacity that it needs for another job",),
-            clauses=(("`ganger why` on the store of ganger schedule names that job",),),
+            clauses=(
+                ("to see which job, repeat this command with the --store that ganger schedule writes",),
+            ),
             said=unit.reported.refusal_quote,
         )
 

@@ -234,7 +234,7 @@ def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
             each.name for each in queued.objects.local_queues.values() if each.namespace == ref.namespace
         )
         there = (
-            f"{by_count(len(known), 'LocalQueue', 'LocalQueues')} {first_few(known)}"
+            f"only {by_count(len(known), 'LocalQueue', 'LocalQueues')} {first_few(known)}"
             if known
             else "no LocalQueue"
         )
