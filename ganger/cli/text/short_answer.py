@@ -1,8 +1,8 @@
 """The first lines of `why`: the headline, the counts, the causes, what the cluster reported, and what would
 help.
 
-The causes come first, and have 13 lines at most. Then follow the quote and as
-many remedies as fit. A remedy is whole, with all its commands, or left out. Level 2 cuts nothing.
+The causes come first, and have 13 lines at most. Then follow the quote and the remedies that a page also
+offers. A remedy has all its commands, or none. Level 2 cuts nothing.
 All numbers of lines are those of a screen of 100 columns; a narrower screen gets more lines.
 """
 
@@ -51,7 +51,7 @@ class LineBudget(NamedTuple):
 
 MAX_ANSWER_LINES: Final = 18
 LINE_BUDGETS: Final = (LineBudget(13, 4, 2), LineBudget(12, 2, 1), LineBudget(10, 2, 1), LineBudget(8, 2, 1))
-"""A short answer gets the first of these with which the first remedy fits."""
+"""A short answer gets the first of these with which the remedies fit."""
 
 _LINES_WITH_NOTES: Final = 10
 _MAX_WARNINGS: Final = 3
@@ -264,36 +264,22 @@ def add_remedies(
 ) -> int:
     """Add the "Would help" section, and return how many helpful remedies were left out.
 
-    The first remedy is always shown; with `must_fit`, it loses its commands if it is too long. One line is
-    left free for the closing hint.
+    All offered remedies are shown. With `must_fit`, they lose their commands, the last one first, until the
+    answer is short enough. One line is left free for the closing hint.
     """
     every, width = remedies_of(answer), page.fact_width
     limit = _remedy_search_limit_lines(answer, width, is_whole=is_whole)
     failures = [line for each in answer.would_help_failures or () for line in wrap_lines(each, width)]
-
-    def caveat_lines(remedies: Sequence[HelpfulChange]) -> list[str]:
-        return [
-            *wrap_lines(rival_jobs_caveat(remedies), width, None if is_whole else page.scale_line_count(2)),
-            *failures,
-        ]
-
-    shown: list[HelpfulChange] = []
-    for remedy in every if is_whole else offered_remedies(every):
-        lines = list(remedy_lines(remedy, width))
-        left = (
-            page.scale_line_count(MAX_ANSWER_LINES)
-            - len(page.lines)
-            - 1
-            - len(limit)
-            - len(caveat_lines([*shown, remedy]))
-        )
-        if not is_whole and len("\n".join(lines).splitlines()) > left:
-            if shown:
-                break  # a later remedy does more harm, so it does not take the place of this one
-            if must_fit:
-                lines = _remedy_without_commands(remedy, width, left)
-        page.add_labelled_lines("" if shown else "Would help", lines)
-        shown.append(remedy)
+    shown = every if is_whole else offered_remedies(every)
+    caveat = wrap_lines(rival_jobs_caveat(shown), width, None if is_whole else page.scale_line_count(2))
+    notes = [*caveat, *failures]
+    passages = [list(remedy_lines(remedy, width)) for remedy in shown]
+    left = page.scale_line_count(MAX_ANSWER_LINES) - len(page.lines) - 1 - len(limit) - len(notes)
+    for place in reversed(range(len(shown) if must_fit else 0)):
+        others = sum(map(_count_lines, passages)) - _count_lines(passages[place])
+        if others + _count_lines(passages[place]) > left:
+            passages[place] = _remedy_without_commands(shown[place], width, left - others)
+    page.add_labelled_lines("Would help", [line for lines in passages for line in lines])
     if not shown:
         none = (
             no_remedy_message(answer)
@@ -304,9 +290,13 @@ def add_remedies(
             "Would help", wrap_lines(none, width, None if is_whole else page.scale_line_count(3))
         )
     page.add_labelled_lines("", limit)
-    page.add_labelled_lines("Note", caveat_lines(shown))
+    page.add_labelled_lines("Note", notes)
     printed = {each.change for each in shown}
     return sum(each.change not in printed and not each.is_not_enough for each in every)
+
+
+def _count_lines(lines: Sequence[str]) -> int:
+    return len("\n".join(lines).splitlines())
 
 
 def _remedy_search_limit_lines(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:

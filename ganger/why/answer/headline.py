@@ -38,7 +38,7 @@ _CODES_OF_AUTOSCALER: Final = (Code.SCHEDULING_NO_SCALE_UP, Code.SCHEDULING_NODE
 _CONDITIONS_OF_WAITING: Final = ("Available=False", "PodsReady=False")
 _CONDITIONS_OF_FAILURE: Final = ("Failed=True", "FailureTarget=True")
 
-_MAX_OFFERED_REMEDIES: Final = 4
+_MAX_OFFERED_REMEDIES: Final = 3
 _TELLING_END: Final = 80
 """A condition repeats a quoted message that has so many of its last characters. Their leads often differ."""
 

@@ -25,7 +25,7 @@ Terminal = Callable[..., str]
 @pytest.fixture
 def terminal(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Terminal:
     """Run `why`, and return its text from the remedies on."""
-    monkeypatch.setenv("COLUMNS", "200")  # a narrow terminal leaves out the remedies that do not fit
+    monkeypatch.setenv("COLUMNS", "100")
 
     def why(*words: str) -> str:
         run(["why", *words])
