@@ -9,7 +9,6 @@ from fastapi import Request
 from pydantic import BaseModel, Field, StringConstraints
 
 from ganger.api.access import user_access_of
-from ganger.api.pages.cause_titles import cause_title
 from ganger.api.pages.frame import At, PageFrame
 from ganger.api.pages.gantt import longest_waits_template_values
 from ganger.api.pages.key_figures import KeyFigure, cluster_usage_figures
@@ -23,6 +22,7 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import by_count, format_gpus, gpu_noun
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.contention import pod_start_time
+from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.interpreting.findings.shown import JobCounts, ShownFinding

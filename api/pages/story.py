@@ -40,6 +40,7 @@ async def render_story_part(
         texts = " ".join(item.text for item in story.items)
         return {
             "story": story,
+            "opening": story.opening_lines(job),
             "after": after,
             "named": [each for each, _ in seen if Ref.parse(each).key in texts],
             "rivals": shown,

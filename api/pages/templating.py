@@ -13,7 +13,6 @@ from jinja2.runtime import Context
 from markupsafe import Markup, escape
 
 from ganger.api.pages import formatting
-from ganger.api.pages.cause_titles import cause_title
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.quota_bars import quota_bar_parts
 from ganger.api.pages.stages import build_stage_row, css_tone_of
@@ -22,6 +21,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN, count_noun
 from ganger.history.history import HistoryEntry
+from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.interpreting.findings.shown import ShownFinding
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.tables.unsafe_characters import replace_unsafe_characters

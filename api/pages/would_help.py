@@ -70,7 +70,7 @@ def remedies_template_values(
     Remedies named in `linked` get a link to their what-if page. If the search for remedies (`answer`) gives
     another headline than the page's explanation (`shown`), the new headline replaces the old.
     """
-    page.marked_changes = [_mark_of(page, each) for each in answer.changes or ()]
+    page.marked_changes = [_mark_of(page, each) for each in answer.changes or () if not each.is_new_job]
     every, offered = remedies_of(answer), offered_remedies(answer.would_help)
     url_names = {
         each.change: name if name in linked else ""

@@ -218,7 +218,9 @@ def _all_operations(found: _Found, search: HarmSearch, *, with_harmless: bool) -
     listed = [each for each in in_period if each.victims or with_harmless]
     earlier = [each for each in visible if each.is_blamed() and not each.is_in(period)]
     return replace(
-        _build_answer(period, [_render_account(each, search) for each in listed], search),
+        _build_answer(
+            period, [_render_account(each, search) for each in listed], search, all_notes=with_harmless
+        ),
         other_operations=len(in_period) - len(listed),
         untested_operations=sum(not (each.victims or each.is_tested(search)) for each in in_period),
         possibly_hurt=tuple(_render_victim(each, search) for each in _possibly_hurt(victims)),
@@ -409,7 +411,11 @@ def _is_visible(operation: Operation, search: HarmSearch) -> bool:
 
 
 def _build_answer(
-    period: ExaminedPeriod, operations: Sequence[ListedOperation], search: HarmSearch
+    period: ExaminedPeriod,
+    operations: Sequence[ListedOperation],
+    search: HarmSearch,
+    *,
+    all_notes: bool = True,
 ) -> Changes:
     log = period.end.cluster.log
     start = Moment(log.position_before_start(), min(log_start_time(log) or 0, period.end.now))
@@ -421,7 +427,7 @@ def _build_answer(
         operations=tuple(operations),
         is_cut_short=search.was_cut_short,
         unexamined=(*search.unexamined(), *unrecorded_parts(period)),
-        notes=(*search.notes(), *notes_on(period)),
+        notes=(*search.notes(lists_all=all_notes), *notes_on(period)),
     )
 
 

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple, TypeAlias, TypeVar
 
 from ganger.audit.reexamination import JobNeeds
 from ganger.changes.items import JobHarm
@@ -20,6 +20,8 @@ from ganger.why.waiting.failed_checks import CheckGuard
 
 OnProgress: TypeAlias = Callable[[str, int, int], None]
 """Takes what is being examined, the number that is done, and the total; 0 if it is not known."""
+
+_MOST_NOTES: Final = 2
 
 _T = TypeVar("_T")
 
@@ -122,14 +124,26 @@ class HarmSearch:
             yield f"A change that affected {first_few(list(jobs))} may be missing: {reason}."
         yield from self.sentences
 
-    def notes(self) -> Iterator[str]:
+    def notes(self, *, lists_all: bool) -> list[str]:
+        """Return the notes about single jobs. Unless `lists_all`, more than two are only counted."""
+        notes = list(self._notes_on_jobs())
+        if lists_all or len(notes) <= _MOST_NOTES:
+            return notes
+        return [
+            f"Some jobs were not fully tested. `ganger changes --all` lists the {len(notes)} notes on them."
+        ]
+
+    def _notes_on_jobs(self) -> Iterator[str]:
         yield from dict.fromkeys(self.admission_doubts.values())
         if self.unrepeated_preemptions:
             jobs = first_few(list(self.unrepeated_preemptions))
             yield f"ganger could not reproduce a preemption of {jobs}, so it did not look for its cause."
         if self.ended_waits:
             jobs = first_few(list(self.ended_waits))
-            yield f"The earlier waits of {jobs} were not tested. To test a wait, end the period within it."
+            yield (
+                f"ganger did not test whether a change caused the earlier waits of {jobs}. "
+                "To test that, set --until to a time at which the job was waiting."
+            )
         undecided = [each.job.key for each in self.undecided]
         if undecided:
             jobs = first_few(undecided)

@@ -21,6 +21,10 @@ from ganger.why.answer.shown_changes import NOT_TESTED_MARK, change_lines
 EARLIER_HEADING: Final = "Earlier changes that affected a job in this period"
 
 _MOST_NAMES: Final = 6
+_MOST_IN_HEADLINE: Final = 2
+"""The headline names so many changes, and so many jobs of each."""
+_SHORT_PERIOD: Final = timedelta(minutes=10)
+_INCOMPLETE: Final = "the search was incomplete"
 
 _HARM_SENTENCES: Final = {
     JobHarm.CANNOT_START: ("{} cannot start", "{} cannot start"),
@@ -91,9 +95,37 @@ def _by_harm(hurt: Sequence[HurtJob]) -> list[SameHarm]:
         return order.index(job.harm), order.index(job.joint_harm or job.harm), not job.tested
 
     groups: dict[object, list[HurtJob]] = {}
-    for job in sorted(hurt, key=sort_key):
+    for job in sorted(_without_earlier_harm(hurt), key=sort_key):
         groups.setdefault((job.harm, job.tested, job.joint_harm, job.together_with), []).append(job)
     return [SameHarm(jobs) for jobs in groups.values()]
+
+
+def _without_earlier_harm(hurt: Sequence[HurtJob]) -> list[HurtJob]:
+    """Say only once of a job that it cannot start, with the suspects of the earlier times too."""
+    present = {each.job: each for each in hurt if each.harm is JobHarm.CANNOT_START}
+    others = []
+    for each in hurt:
+        if each.harm is JobHarm.COULD_NOT_START and (known := present.get(each.job)):
+            more = (change for change in each.suspects if change not in known.suspects)
+            present[each.job] = replace(known, suspects=(*known.suspects, *more))
+        elif each.harm is not JobHarm.CANNOT_START:
+            others.append(each)
+    return [*present.values(), *others]
+
+
+def _describe_with_effect(operation: ListedOperation) -> str:
+    """Return `Node n1 was drained, and ml/a was stopped`. Only the worst harm is named."""
+    worst = group_by_harm(operation)[0]
+    named = SameHarm([each for each in worst.jobs if each.job in worst.subjects[:_MOST_IN_HEADLINE]])
+    effect = named.describe()
+    if more := len(_distinct_subjects(operation.hurt)) - len(named.subjects):
+        effect += f" ({count_noun(more, 'more job')} {by_count(more, 'was', 'were')} affected)"
+    return f"{_as_sentence(operation.summary)}, and {effect}"
+
+
+def _as_sentence(words: str) -> str:
+    """Capitalize the first word, unless it is a name such as `ml/train`."""
+    return words[0].upper() + words[1:] if words.partition(" ")[0].isalpha() else words
 
 
 def group_by_cause(operation: ListedOperation) -> list[SameHarm]:
@@ -154,20 +186,27 @@ class ChangesWording:
         self._zone = zone
 
     def period(self) -> str:
-        """Return `1 Jan 18:00 to 2 Jan 07:30 UTC`."""
+        """Return `1 Jan 18:00 to 2 Jan 07:30 UTC`, or for a short period `1 Jan 18:00:05 to 18:00:30 UTC`."""
         since = self._parse(self._answer.since.time)
         until = self._parse(self._answer.until.time)
-        return f"{_with_day(since)} to {_with_day(until)} {until:%Z}"
+        clock = "%H:%M:%S" if until - since < _SHORT_PERIOD else "%H:%M"
+        day = "" if since.date() == until.date() else f"{until.day} {until:%b} "
+        return f"{since.day} {since:%b} {since:{clock}} to {day}{until:{clock}} {until:%Z}"
+
+    def period_line(self) -> str:
+        return f"Period: {self.period()}."
 
     def headline(self) -> str:
-        """Say how many operations of the period have hurt how many jobs."""
-        if harmful := self._harmful():
-            jobs = {job.job for each in harmful for job in each.hurt}
-            affected = f"{count_noun(len(harmful), 'change')} affected {count_noun(len(jobs), 'job')}"
-            result = self._qualified(affected)
-        else:
-            result = self._result_without_victims()
-        return f"From {self.period()}: {result}."
+        """Name the operations of the period that have hurt a job, or count them if there are many."""
+        harmful = self._harmful()
+        if not harmful:
+            return f"{_as_sentence(self._result_without_victims())}."
+        if len(harmful) <= _MOST_IN_HEADLINE:
+            limit = [_as_sentence(_INCOMPLETE)] if self._answer.unexamined else []
+            return f"{'. '.join((*map(_describe_with_effect, harmful), *limit))}."
+        jobs = {job.job for each in harmful for job in each.hurt}
+        affected = f"{count_noun(len(harmful), 'change')} affected {count_noun(len(jobs), 'job')}"
+        return f"{self._qualified(affected)}."
 
     def _harmful(self) -> list[ListedOperation]:
         return [each for each in in_listed_order(self._answer.operations) if each.hurt]
@@ -230,7 +269,7 @@ class ChangesWording:
     def suspicions(self) -> Iterator[Suspicion]:
         """Yield the jobs with untested suspects. Jobs with the same harm and suspects share an entry."""
         groups: dict[tuple[JobHarm, tuple[str, ...]], list[HurtJob]] = {}
-        for job in self._answer.possibly_hurt:
+        for job in _without_earlier_harm(self._answer.possibly_hurt):
             lines = tuple(each.describe(self.time) for each in change_lines(job.suspects))
             groups.setdefault((job.harm, lines), []).append(job)
         for (_, lines), jobs in groups.items():
@@ -291,7 +330,8 @@ class ChangesWording:
         sentences = []
         if count := self._tested_count():
             tested = f"{count_noun(count, 'other change')} {by_count(count, 'was', 'were')} tested"
-            sentences.append(f"{tested}: {self._qualified('no harm found')}.")
+            scope = " in what was examined" if self._answer.unexamined else ""
+            sentences.append(f"{tested}: no harm found{scope}.")
         if untested := self._untested("other change"):
             sentences.append(f"{untested}.")
         return " ".join(sentences)
@@ -302,7 +342,7 @@ class ChangesWording:
         yield from (f"Note: {each}" for each in self._answer.notes)
 
     def _qualified(self, result: str) -> str:
-        return f"{result}, but the search was incomplete" if self._answer.unexamined else result
+        return f"{result}, but {_INCOMPLETE}" if self._answer.unexamined else result
 
     def _parse(self, time: str) -> datetime:
         return datetime.fromisoformat(time).astimezone(self._zone)

@@ -102,7 +102,8 @@ class ClusterQuestions(ABC):
 
         with self._locked_backend_and_query(name, namespace) as (questions, target):
             period = _parse_period(since, until)
-            return questions.story(target, HistoryQuestion(since=period.since, until=period.until))
+            _, story = questions.story(target, HistoryQuestion(since=period.since, until=period.until))
+        return story
 
     @overload
     def rejections(

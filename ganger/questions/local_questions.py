@@ -208,10 +208,11 @@ class LocalQuestions:
         return log_page_of(read_event_page(self.cluster, *self._resolve_history(target, question)).items)
 
     @skipping_damage()
-    def story(self, target: NameQuery, question: "HistoryQuestion") -> "StoryPage":
+    def story(self, target: NameQuery, question: "HistoryQuestion") -> "tuple[Ref, StoryPage]":
         from ganger.questions.history_question import read_story_page
 
-        return read_story_page(self.cluster, *self._resolve_history(target, question))
+        ref, question = self._resolve_history(target, question)
+        return ref, read_story_page(self.cluster, ref, question)
 
     def _resolve_history(
         self, target: NameQuery, question: "HistoryQuestion"

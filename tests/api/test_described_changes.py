@@ -71,7 +71,7 @@ def test_history_has_the_changed_field_and_no_counters(recorded, name, expected)
     assert update.summary.endswith(expected)
     (late,) = questions.history(target, HistoryQuestion(since=str(update.position))).items
     assert late.summary == update.summary
-    story = questions.story(target, HistoryQuestion())
+    _, story = questions.story(target, HistoryQuestion())
     assert [item.text for item in story.items[1:]] == [update.summary]
 
 

@@ -11,6 +11,7 @@ from ganger.audit.story.credit import Placement, needed_freers, placement_at, sp
 from ganger.audit.story.event_runs import EventRun
 from ganger.audit.story.items import StoryItem
 from ganger.audit.story.past_job import MAX_MOMENTS, LaterCause, PastJob, first_blocking_finding
+from ganger.audit.story.standing import CAUSE_THEN
 from ganger.audit.story.steps import (
     CHOSEN,
     GOT_ROOM,
@@ -159,10 +160,11 @@ class _ItemWriter:
         return "at least " if self._past.may_have_begun_earlier(self._step) else ""
 
     def _opening_lines(self, cause: Finding | None) -> Iterator[str]:
-        """Yield `waited 6m49s: CAUSE`, and then another program's words if they are short."""
+        """Yield the length and the cause of a wait, and then another program's words if they are short."""
         waited = self._describe_length(self._at_least)
         summary = self._audience.render(cause.summary) if cause else ""
-        yield ": ".join(filter(None, (waited, summary or self._words)))
+        is_over = bool(summary) and self._rounds[-1].end is not None
+        yield _wait_with_cause(waited, summary or self._words, is_over=is_over)
         if summary and not self._step.attempt_count and len(self._words) <= _LONGEST_QUOTE:
             yield self._words
 
@@ -323,8 +325,9 @@ def _describe_waits_without_refusal(
     for alike in by_causes.values():
         wait, settled, later = alike[-1]
         length = sum(duration_us(each.wait) for each in alike)
-        waited = _waited_clause(length, has_ended=wait.end is not None) or "not started"
-        yield f"{waited}: {audience.render(settled.summary)}" if settled and settled.summary else waited
+        waited = _waited_clause(length, has_ended=wait.end is not None)
+        summary = audience.render(settled.summary) if settled else ""
+        yield _wait_with_cause(waited or "not started", summary, is_over=bool(waited and wait.end))
         if later is None:
             continue
         first = first_blocking_finding(findings)
@@ -387,6 +390,11 @@ def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int) -> s
 def _waited_clause(length: int, *, has_ended: bool, at_least: str = "") -> str:
     verb = f"waited {at_least}" if has_ended else "has waited at least "
     return verb + format_two_units(length) if length >= SECOND else ""
+
+
+def _wait_with_cause(waited: str, cause: str, *, is_over: bool) -> str:
+    separator = f". {CAUSE_THEN}: " if is_over else ": "
+    return separator.join(filter(None, (waited, cause)))
 
 
 def _join_clauses(words: str, clauses: list[str]) -> str:

@@ -3,6 +3,8 @@
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.shown import ShownFinding
 
@@ -40,7 +42,8 @@ class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
     """A page of a story."""
 
     summary: str | None = None
-    """How long the newest object with this name has waited and run. Only Pods, groups and jobs have one."""
+    """Words that follow the name of the newest Pod, group or job with this name. The first line says how it
+    stands and why, and a second line how long it has waited and run."""
     items: tuple[StoryItem, ...]
     """The items, the oldest first unless the request asks for another order."""
     next: int | None
@@ -49,3 +52,7 @@ class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
     """The stops of the newest object with this name, the oldest first. Each page has all of them."""
     notes: tuple[str, ...] | UnsetType = UNSET
     """What the answer lacks because the log is damaged. Left out if it lacks nothing."""
+
+    def opening_lines(self, job: Ref) -> list[str]:
+        """Return the summary as whole sentences, such as `Job ml/train succeeded.`; none if it has none."""
+        return f"{format_subject(job.subject)} {self.summary}.".split("\n") if self.summary else []

@@ -33,7 +33,7 @@ from ganger.history.stops import stops_of_job
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
-from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.interpreting.findings.finding import Finding, Outlook, Stage
 from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.lives.runs import JobLife
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
@@ -44,6 +44,7 @@ from ganger.why.doors.audit import (
     MAX_FOLLOWED_EVENTS,
     Rivals,
     find_endless_jobs,
+    findings_and_outlook,
     findings_as_shown,
     findings_with_holders,
     rivals_in_kueue,
@@ -386,6 +387,14 @@ class PastJob:
         position = self._only_moment or position
         event = next(log.search_positions([position]), None)
         return log.head_before_start().at if event is None else event.at
+
+    def present_cause(self) -> tuple[Finding | None, bool]:
+        """Return the main cause at the end of the excerpt, and whether waiting will not help."""
+        findings, outlook = self.findings_at(self.excerpt.last_position), None
+        if findings and (case := self.case_at(self.excerpt.last_position)) is not None:
+            with suppress(PluginError), left_out_if_unreadable():  # the blame of the wait reports the plugin
+                findings, outlook = findings_and_outlook(case, findings)
+        return first_blocking_finding(findings), outlook is Outlook.STUCK
 
     def endless_jobs_at_end(self) -> EndlessJobs | None:
         """Return the endless jobs that keep the job stuck at the end of the excerpt, or None."""

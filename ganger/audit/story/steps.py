@@ -195,6 +195,8 @@ class _StepMaker:
         before = next((step for step in reversed(steps) if step.stage is None), None)
         if before is not None and _is_effect_of_previous_step(before, run):
             return
+        if is_late and _repeats_failure(run, steps):
+            return
         if steps and _is_announced_by_previous_step(steps[-1], run):
             announcement = steps.pop()
             if steps and steps[-1].end is announcement.first_event and run.lifecycle_change is not None:
@@ -330,6 +332,15 @@ def _is_effect_of_previous_step(before: StoryStep, run: EventRun) -> bool:
         return run.lifecycle_change is LifecycleChange.EVICTED and not run.preemptors
     victims = {pod for each in before.runs for pod in each.objects}
     return main.change is not None or victims.issuperset(run.objects)
+
+
+def _repeats_failure(run: EventRun, steps: Sequence[StoryStep]) -> bool:
+    """Return True for a warning about a job whose status has already reported its failure."""
+    own = (step.main_run for step in steps if step.main_run.is_of_subject)
+    failures = (
+        each for each in own if each.lifecycle_change is LifecycleChange.ENDED and each.is_blocking_event
+    )
+    return run.is_of_subject and run.is_blocking_event and run.lifecycle_change is None and any(failures)
 
 
 def _is_announced_by_previous_step(before: StoryStep, run: EventRun) -> bool:

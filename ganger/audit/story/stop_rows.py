@@ -25,21 +25,32 @@ def stops_by_step(
     """Give each stop after the position `after` to the step that has its first event.
 
     If no step shows that event, the stop goes to a step that follows at once, or else to the step before.
+    A step with repeats stands at its first round, so it gets no stop that would precede an earlier stop.
     """
     runs = [(run, step) for step in steps for each in (step, *step.repeats) for run in each.runs]
     runs.sort(key=lambda each: each[0].first.position)
+    first_rounds = [(step.runs[0], step) for step in steps]
     by_step: dict[StoryStep, list[NumberedStop]] = {}
+    previous = 0
     for number, stop in enumerate(stops, 1):
         if not runs or (after and stop.position <= after):
             continue
-        following = bisect_right(runs, stop.position, key=lambda each: each[0].first.position)
-        run, step = runs[max(following - 1, 0)]
-        if run.last.position < stop.position and following < len(runs):
-            next_run, next_step = runs[following]
-            if next_run.first.at - stop.at <= PAUSE_US:
-                step = next_step
+        step = _step_of(stop, runs)
+        if step.first_event.position < previous:
+            step = _step_of(stop, [each for each in first_rounds if each[0].first.position >= previous])
+        previous = step.first_event.position
         by_step.setdefault(step, []).append(NumberedStop(number, stop))
     return by_step
+
+
+def _step_of(stop: Stop, runs: Sequence[tuple[EventRun, StoryStep]]) -> StoryStep:
+    following = bisect_right(runs, stop.position, key=lambda each: each[0].first.position)
+    run, step = runs[max(following - 1, 0)]
+    if run.last.position < stop.position and following < len(runs):
+        next_run, next_step = runs[following]
+        if next_run.first.at - stop.at <= PAUSE_US:
+            return next_step
+    return step
 
 
 def stop_lines(

@@ -9,7 +9,8 @@ from msgspec import UNSET
 from ganger.audit.story.item_texts import build_story_item
 from ganger.audit.story.items import StoryItem, StoryPage
 from ganger.audit.story.past_job import PastJob
-from ganger.audit.story.steps import StoryStep
+from ganger.audit.story.standing import describe_standing
+from ganger.audit.story.steps import StoryStep, final_event
 from ganger.audit.story.summary import summarize_life
 from ganger.domain.events import ObjectObserved
 from ganger.domain.kube.phrase import Audience, Ref, always_visible
@@ -19,7 +20,6 @@ from ganger.history.excerpt import Excerpt
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.gaps import damage_notes
 from ganger.history.lives import ObjectLife
-from ganger.history.read_object_changes import LifecycleChange
 from ganger.interpreting.describing.stop_words import count_by_cause, describe_causes
 from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
@@ -77,7 +77,7 @@ def build_story_page(
         return StoryPage(items=items, next=following, notes=damage_notes() or UNSET)
     stops = past.stops_of(excerpt.object_lifetimes[-1])
     return StoryPage(
-        summary=_story_summary(past, stops),
+        summary=_story_summary(past, stops, audience),
         items=items,
         next=following,
         stops=render_stops(stops, audience),
@@ -89,9 +89,9 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
     """Yield one story item for all earlier recording gaps together, then one for the last gap."""
     gaps, lives = past.excerpt.recording_gaps(), past.excerpt.object_lifetimes
     if gaps and lives:
-        runs, steps = past.runs_and_steps_of(lives[-1], past.excerpt.position_before_start)
-        if steps and steps[-1].main_run.lifecycle_change is LifecycleChange.ENDED:
-            gaps = [gap for gap in gaps if gap.position <= runs[-1].first.position]
+        runs, _ = past.runs_and_steps_of(lives[-1], past.excerpt.position_before_start)
+        if (end := final_event(runs, lives[-1].deletion)) is not None:
+            gaps = [gap for gap in gaps if gap.position <= end.position]
     for alike in filter(None, (gaps[:-1], gaps[-1:])):
         gap, more = alike[0], f" ({count_noun(len(alike) - 1, 'more gap')})" if alike[1:] else ""
         yield StoryItem(
@@ -99,23 +99,29 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
         )
 
 
-def _story_summary(past: PastJob, stops: JobStops) -> str:
+def _story_summary(past: PastJob, stops: JobStops, audience: Audience) -> str:
     lives = past.excerpt.object_lifetimes
     if past.excerpt.ref.kind in REPEATING_KINDS:
-        return _summary_of_newest_job(past.excerpt, lives[-1])
-    followed = past.followed(lives[-1])
-    life = past.job_life(lives[-1])
-    text = summarize_life(life, past.excerpt.end_time, known_since=followed.known_since)
+        return _summary_of_newest_job(past.excerpt, lives[-1], audience)
+    standing = describe_standing(past, lives[-1], audience)
+    return ".\n".join(filter(None, (standing, ". ".join(_sentences_on_life(past, stops)))))
+
+
+def _sentences_on_life(past: PastJob, stops: JobStops) -> Iterator[str]:
+    lives = past.excerpt.object_lifetimes
+    known_since = past.followed(lives[-1]).known_since
+    yield from summarize_life(past.job_life(lives[-1]), past.excerpt.end_time, known_since=known_since)
     if counts := count_by_cause(stops):
-        text += f". It was {describe_causes(counts, at_least=not stops.is_complete)}"
+        yield f"It was {describe_causes(counts, at_least=not stops.is_complete)}"
     if lives[-1].events[0].position <= past.first_state and (
         first := next(past.excerpt.cluster.log.search_positions([past.first_state + 1]), None)
     ):
-        text += f". The log has only some of the events before {rfc3339(first.at)}"
-    return text if len(lives) == 1 else f"{text} (the last of {len(lives)} with this name)"
+        yield f"The log has only some of the events before {rfc3339(first.at)}"
+    if len(lives) > 1:
+        yield f"It is the last of {len(lives)} with this name"
 
 
-def _summary_of_newest_job(cron_job: Excerpt, life: ObjectLife) -> str:
+def _summary_of_newest_job(cron_job: Excerpt, life: ObjectLife, audience: Audience) -> str:
     """Return the summary of a CronJob. Each of its Jobs has its own life, and its stops are the newest's."""
     observed = (event.payload for event in decode_in_order(life.events))
     keys = [each.key for each in observed if isinstance(each, ObjectObserved) and each.kind == _JOB.name]
@@ -124,5 +130,5 @@ def _summary_of_newest_job(cron_job: Excerpt, life: ObjectLife) -> str:
     *_, newest = dict.fromkeys(keys)
     job = Ref.parse(f"{_JOB.kind.name}/{newest}")
     past = PastJob(replace(cron_job, ref=job, uid=None))
-    summary = _story_summary(past, past.stops_of(past.excerpt.object_lifetimes[-1]))
+    summary = _story_summary(past, past.stops_of(past.excerpt.object_lifetimes[-1]), audience)
     return f"last created Job {job.name}, which {summary}"

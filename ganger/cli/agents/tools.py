@@ -242,7 +242,7 @@ class Tools:
             question = HistoryQuestion(
                 since=since, until=until, before=before, limit=max_kb * _ITEMS_PER_KB, newest_first=True
             )
-            page = call.questions.story(target, question)
+            asked, page = call.questions.story(target, question)
 
         def next_page(items: list[dict[str, Any]]) -> str:
             has_more = page.next is not None or len(items) < len(page.items)
@@ -250,7 +250,7 @@ class Tools:
 
         fields = {
             "notes": [_ONE_MOMENT] if call.has_no_history else list(page.notes or ()),
-            "summary": page.summary or "",
+            "summary": " ".join(page.opening_lines(asked)),
             "items": map(story_item_fields, page.items),
         }
         return _build_tool_result(call, results.HistoryAnswer, fields, max_kb, next_page)

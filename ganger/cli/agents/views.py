@@ -123,7 +123,7 @@ def changes_result_fields(
     words = ChangesWording(answer)
     operations = _select_operations(answer.operations, is_wanted)
     earlier = _select_operations(answer.earlier_operations, is_wanted)
-    sentences = [words.headline(), words.unexplained(), words.others()]
+    sentences = [words.headline(), words.period_line(), words.unexplained(), words.others()]
     if answer.earlier_operations:
         sentences.append(f"{EARLIER_HEADING}: {len(answer.earlier_operations)}.")
     victims = [same for each in operations for same in group_by_cause(each)] if in_full else []

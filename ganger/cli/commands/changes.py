@@ -18,7 +18,9 @@ from ganger.questions.targets import PeriodQuery
 @click.argument("position", type=options.WholeNumber(1), required=False)
 @click.option("--since", type=MomentParam(), help="Start at this time (18:00) or age, or after a position.")
 @click.option("--until", type=MomentParam(), help="End at this time, age or position.")
-@click.option("--all", "with_harmless", is_flag=True, help="Also list the changes that affected no job.")
+@click.option(
+    "--all", "with_harmless", is_flag=True, help="Also list the changes that affected no job, and every note."
+)
 @click.option(
     "-A",
     "--all-namespaces",

@@ -11,6 +11,7 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.domain.events import PAYLOADS
+from ganger.domain.kube.phrase import Ref
 from ganger.history.history import EntryPage, HistoryEntry
 from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.notes import print_note
@@ -76,18 +77,18 @@ def command(
     )
     with open_question_backend(settings, server) as questions:
         if story:
-            _print_story(questions.story(target, question), output)
+            _print_story(*questions.story(target, question), output)
         else:
             _print_entries(questions.history(target, question), output)
 
 
-def _print_story(page: "StoryPage", output: str | None) -> None:
+def _print_story(job: Ref, page: "StoryPage", output: str | None) -> None:
     from ganger.cli.text.history import render_story
 
     if output == "json":
         print_json(page)
         return
-    print_text(render_story(page, wide=output == "wide", screen=current_screen()))
+    print_text(render_story(job, page, wide=output == "wide", screen=current_screen()))
     for note in page.notes or ():
         print_note(note)
 

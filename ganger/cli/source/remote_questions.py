@@ -11,6 +11,7 @@ from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client, path_parts_of
 from ganger.cli.source.remote_history import fetch_entry_page, fetch_story_page
 from ganger.cli.source.remote_names import resolve_name_on_server
+from ganger.domain.kube.phrase import Ref
 from ganger.history.history import EntryPage
 from ganger.questions.history_question import HistoryQuestion
 from ganger.questions.named_objects import Purpose
@@ -73,9 +74,9 @@ class RemoteQuestions:
         asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, question.until)
         return fetch_entry_page(self._client, asked.ref, question)
 
-    def story(self, target: NameQuery, question: HistoryQuestion) -> StoryPage:
+    def story(self, target: NameQuery, question: HistoryQuestion) -> tuple[Ref, StoryPage]:
         asked = resolve_name_on_server(self._client, target, Purpose.HISTORY, question.until)
-        return fetch_story_page(self._client, asked.ref, question)
+        return asked.ref, fetch_story_page(self._client, asked.ref, question)
 
     def rejections(
         self,

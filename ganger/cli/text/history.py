@@ -8,8 +8,9 @@ from rich.text import Text
 
 from ganger.audit.story.items import StoryItem, StoryPage
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
-from ganger.cli.text.lines import FAINT, Cell, TextLines, wrap_lines
+from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, wrap_lines
 from ganger.cli.text.tables import BELOW_INDENT, add_listing_table
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import truncate_to_seconds
 from ganger.history.history import HistoryEntry
 from ganger.interpreting.findings.shown import ShownFinding
@@ -19,6 +20,7 @@ _STORY_COLUMNS, _MICROSECONDS, _NARROWEST_TEXT = 43, 7, 24
 
 With fewer, the table puts the text below its row."""
 _WAIT: Final = re.compile("(has )?waited ")
+_CHANGE: Final = "changed "
 
 
 def render_history(entries: Iterable[HistoryEntry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
@@ -30,13 +32,14 @@ def render_history(entries: Iterable[HistoryEntry], *, wide: bool = False, scree
     return page.text()
 
 
-def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE) -> Text:
+def render_story(job: Ref, story: StoryPage, *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """Format a condensed history as a table with a line for each fact; `wide` adds all details."""
     rows: list[list[Cell]] = []
     printed: set[str] = set()
     width = screen.width - _STORY_COLUMNS - _MICROSECONDS * wide
     is_below = width + 3 < _NARROWEST_TEXT  # the table first gives up a space in each of its gaps
     width = screen.width - len(BELOW_INDENT) if is_below else max(width, _NARROWEST_TEXT)
+    headline, *durations = story.opening_lines(job) or [""]
     uid, has_lives = None, len({item.uid for item in story.items} - {None}) > 1
     for item in story.items:
         if has_lives and item.uid not in (None, uid):
@@ -44,7 +47,11 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
             rows.append(["", "", "", (f"uid {uid}:", FAINT)])
         time = item.time if wide else truncate_to_seconds(item.time)
         first, *later = item.facts
+        later = [fact for fact in later if wide or fact not in printed]
+        printed.update(fact for fact in later if fact.startswith(_CHANGE))
         causes = list(_cause_lines(item, set() if wide else printed, wide=wide))
+        if not wide and not any(map(_WAIT.match, item.facts)):
+            causes = [fact for fact in causes if not _repeats_event(fact, first, headline)]
         # The causes follow the fact that they explain.
         summary = item.findings[0].summary if item.findings else ""
         explained = (n for n, fact in enumerate(later, 1) if fact.endswith(f": {summary}"))
@@ -55,10 +62,18 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
         rest += (f"  {line}" for fact in facts for line in wrap_lines(fact, width - 2, hang=2))
         rows += (["", "", "", line] for line in rest)
     page = TextLines(screen)
-    if story.summary:
-        page.add_line(f"It {story.summary}.")
+    if headline:
+        page.add_with_prefix(Text(), Text(headline, LABEL), hang=2, wraps=not screen.is_pipe)
+        for line in durations:
+            page.add_line(line)
+        page.add_blank_line()
     add_listing_table(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
+
+
+def _repeats_event(fact: str, event: str, headline: str) -> bool:
+    """Whether the headline has `fact`, or it only says again what happened, such as `Job a failed`."""
+    return fact in headline or fact.startswith(event.partition(": ")[0])
 
 
 def _cause_lines(item: StoryItem, printed: set[str], *, wide: bool) -> Iterator[str]:

@@ -26,7 +26,7 @@ _HEADERS: Final = ("POSITION", "WHEN", "BY")
 _GAP: Final = "  "
 _INDENT: Final = " " * len(_HEADERS[0]) + _GAP
 _MIN_TEXT_WIDTH: Final = 36
-"""The columns WHAT and HURT each need so much. Otherwise they stand below their row."""
+"""The columns WHAT and EFFECT each need so much. Otherwise they stand below their row."""
 _MAX_SINGLE_CHANGES: Final = 40
 
 
@@ -34,7 +34,9 @@ def render_operations(answer: Changes, screen: Screen, hint: str) -> Text:
     """Format the operations of a period. `hint` is the command that prints one of them."""
     page = TextLines(screen)
     words = ChangesWording(answer, zone=None)
-    page.add_line((words.headline(), LABEL), hang=2)
+    headline = Text(escape_to_one_line(words.headline()), LABEL)
+    page.add_with_prefix(Text(), headline, hang=2, wraps=not screen.is_pipe)
+    page.add_line(words.period_line(), hang=2)
     if operations := in_listed_order(answer.operations):
         page.add_blank_line()
         _add_operations(page, words, fold_label_edits(operations))
@@ -72,7 +74,7 @@ def _add_operations(page: TextLines, words: ChangesWording, operations: Sequence
     half = (page.width - lead_width - len(_GAP)) // 2
     has_hurt_column = half >= _MIN_TEXT_WIDTH and not page.screen.is_pipe
     if has_hurt_column:
-        header += f"{'WHAT'.ljust(half)}{_GAP}HURT"
+        header += f"{'WHAT'.ljust(half)}{_GAP}EFFECT"
     elif _fits_beside(page, header):
         header += "WHAT"
     page.add_line((header.rstrip(), LABEL))
@@ -103,11 +105,9 @@ def _add_narrow_row(page: TextLines, lead: str, what: str, harms: Sequence[SameH
         page.add_line(lead.rstrip())
         lead = _INDENT
     page.add_with_prefix(Text(lead), Text(what), hang=2, wraps=wraps)
-    label = "HURT"
     for same in harms:
-        prefix = Text.assemble(_INDENT, (label, LABEL), _GAP)
-        page.add_with_prefix(prefix, Text(same.describe(), _style_of(same)), hang=2, wraps=wraps)
-        label = " " * len(label)
+        effect = Text.assemble(("effect: ", FAINT), (same.describe(), _style_of(same)))
+        page.add_with_prefix(Text(" " * len(lead) + _GAP), effect, hang=2, wraps=wraps)
 
 
 def _style_of(same: SameHarm) -> str:
@@ -124,7 +124,7 @@ def render_one_operation(answer: Changes, screen: Screen) -> Text:
         page.add_field_if_set("By", operation.writer or "")
         page.add_labelled("Examined", words.period())
         if not operation.hurt:
-            page.add_labelled("Hurt", words.no_harm(operation))
+            page.add_labelled("Effect", words.no_harm(operation))
         page.add_blank_line()
         _add_single_changes(page, words, operation)
         for same in group_by_cause(operation):

@@ -20,8 +20,13 @@ from ganger.cli.text.csv_table import format_csv
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing_table
 from ganger.domain.kube.ages import format_age
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
+from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.creation.refusals import OTHER_CREATION_REASON
+from ganger.interpreting.workloads.queues.refusals import OTHER_REASON
 
 _CSV_FIELDS: Final = ("position", "time", "namespace", "gang", "scheduler", "outcome", "reasons", "message")
 _EXPLAINED_CSV_FIELDS: Final = (
@@ -35,6 +40,7 @@ _EXPLAINED_CSV_FIELDS: Final = (
     "detail",
     "examinedAt",
 )
+_HEADERS_OF_KINDS: Final = {POD_GROUP.name: "GANG", COMPOSITE_POD_GROUP.name: "GANG", POD.name: "POD"}
 
 
 def render_rejections(answer: RejectionPage | RejectionCounts, screen: Screen = PIPE) -> Text:
@@ -50,10 +56,10 @@ def render_rejections(answer: RejectionPage | RejectionCounts, screen: Screen = 
 
 def _add_counts(page: TextLines, counts: RejectionCounts) -> None:
     if counts.by == "cause":
-        headers = ("REJECTIONS", "JOBS", "STUCK", "CAUSE", "EXAMPLE")
+        headers = ("REJECTIONS", "JOBS", "STUCK", "CAUSE", "EXAMPLE", "CODE")
         rows = [_cause_row(count, is_pipe=page.screen.is_pipe) for count in counts.items]
         add_listing_table(
-            page, headers, rows, align=">>><~", captions=list(map(_example_lines, counts.items))
+            page, headers, rows, align=">>>~~<", captions=list(map(_example_lines, counts.items))
         )
     elif counts.by == "job":
         rows = [[str(count.rejections), count.name] for count in counts.items]
@@ -65,10 +71,17 @@ def _add_counts(page: TextLines, counts: RejectionCounts) -> None:
 
 def _cause_row(count: RejectionCount, *, is_pipe: bool) -> list[str]:
     if not (count.example and count.example.cause):
-        return [str(count.rejections), "-", "-", count.name, "-"]
+        return [str(count.rejections), "-", "-", count.name, "-", "-"]
     cause = count.example.cause
-    example = f"{cause.object} at {cause.position}" + (f": {cause.summary}" if is_pipe else "")
-    return [str(count.rejections), str(count.jobs), str(count.stuck), count.name, example]
+    example = f"{cause.object} at position {cause.position}" + (f": {cause.summary}" if is_pipe else "")
+    return [
+        str(count.rejections),
+        str(count.jobs),
+        str(count.stuck),
+        cause_title(count.name),
+        example,
+        count.name,
+    ]
 
 
 def _example_lines(count: RejectionCount) -> list[str]:
@@ -88,6 +101,7 @@ def _add_rejections(page: TextLines, rejections: tuple[Rejection, ...]) -> None:
     is_explained = any(each.cause is not UNSET for each in rejections)
     headers = _headers_for(rejections, is_explained=is_explained, is_pipe=page.screen.is_pipe)
     rows = [[cells[header] for header in headers] for cells in map(_cells_by_header, rejections)]
+    headers[headers.index("GANG")] = _header_of_subjects(rejections)
     alignments = {"POSITION": ">", "REASONS": "<" if is_explained else "~"}
     spare = ["SCHEDULER", "REASONS", "FIT", "BY", "LASTED", "STAGE", "OUTLOOK"]
     if not is_explained:
@@ -111,7 +125,12 @@ def _headers_for(rejections: Sequence[Rejection], *, is_explained: bool, is_pipe
         headers += ["FIT", "OUTLOOK"] if Stage.SCHEDULING in stages else ["OUTLOOK"]
     if is_explained and is_pipe:
         headers += ["CAUSE", "DETAIL"] if any(map(_further_fact, rejections)) else ["CAUSE"]
-    return [*headers, "REASONS"]
+    return [*headers, "REASONS"] if any(map(_describe_reasons, rejections)) else headers
+
+
+def _header_of_subjects(rejections: Iterable[Rejection]) -> str:
+    headers = {_HEADERS_OF_KINDS.get(Ref.parse(each.gang).kind, "JOB") for each in rejections}
+    return headers.pop() if len(headers) == 1 else "OBJECT"
 
 
 def _cells_by_header(rejection: Rejection) -> dict[str, Cell]:
@@ -128,7 +147,7 @@ def _cells_by_header(rejection: Rejection) -> dict[str, Cell]:
         "OUTLOOK": str(rejection.cause.outlook or "-") if rejection.cause else "-",
         "CAUSE": _describe_cause(rejection),
         "DETAIL": _further_fact(rejection) or "-",
-        "REASONS": _describe_reasons(rejection),
+        "REASONS": _describe_reasons(rejection) or "-",
     }
 
 
@@ -141,8 +160,14 @@ def _describe_duration(rejection: Rejection) -> str:
 
 
 def _describe_reasons(rejection: Rejection) -> str:
-    reasons = "; ".join(rejection.reasons)
-    return f"{reasons} (waiting for preemption)" if rejection.outcome == "waitingOnPreemption" else reasons
+    """A reason that says nothing is left out beside a cause."""
+    vague = (OTHER_REASON, OTHER_CREATION_REASON) if rejection.cause else ()
+    reasons = "; ".join(each for each in rejection.reasons if each not in vague)
+    return (
+        f"{reasons} (waiting for preemption)".lstrip()
+        if rejection.outcome == "waitingOnPreemption"
+        else reasons
+    )
 
 
 def _cause_captions(rejections: Iterable[Rejection]) -> Iterator[list[Cell]]:

@@ -6,7 +6,7 @@ from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import PluginError
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
-from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.findings.finding import Finding, Outlook
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import skip_or_raise
 from ganger.why.answer.concluding import shown_findings_and_prospect
@@ -29,6 +29,7 @@ __all__ = [
     "Release",
     "Rivals",
     "find_endless_jobs",
+    "findings_and_outlook",
     "findings_as_shown",
     "findings_with_holders",
     "render_stops",
@@ -67,6 +68,12 @@ def findings_as_shown(case: Case, findings: list[Finding]) -> list[Finding]:
     """Return `findings` as `why` shows them: a job that cannot start gets its lasting cause first."""
     shown, _ = shown_findings_and_prospect(case, findings)
     return shown
+
+
+def findings_and_outlook(case: Case, findings: list[Finding]) -> tuple[list[Finding], Outlook | None]:
+    """Return `findings` as `why` shows them, and the outlook unless the job has started."""
+    shown, prospect = shown_findings_and_prospect(case, findings)
+    return shown, None if prospect is None else prospect.outlook
 
 
 def find_endless_jobs(case: Case, findings: list[Finding]) -> EndlessJobs | None:

@@ -15,7 +15,7 @@ from msgspec.json import decode
 from ganger.domain.errors import Refused
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.domain.kube.phrase import Phrase, Ref, join_phrases
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import parse_amounts
 from ganger.interpreting.creation.pod_security import with_restricted_security_contexts
@@ -307,7 +307,8 @@ def _was_not_placed(case: Case, doubts: Sequence[Finding]) -> bool:
 
 
 def _doubtful(reason: Finding) -> TestedRun:
-    return TestedRun(doubt=join_phrases(reason.facts[:2], "; ") or reason.summary)
+    details = reason.facts[1:]
+    return TestedRun(doubt=(*reason.summary, " (", *details[0], ")") if details else reason.summary)
 
 
 def in_detail(blocked: TestedRun) -> TestedRun:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.api.pages.cause_titles import TITLES, cause_title
+from ganger.interpreting.findings.cause_titles import TITLES, cause_title
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Stage
 from ganger.why.checks.registry import checks_of

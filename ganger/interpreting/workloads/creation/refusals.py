@@ -64,6 +64,8 @@ _COUNTABLE_REASONS: Final[Mapping[str, str]] = {
     Code.CREATION_INVALID_TEMPLATE: "the Pod is invalid",
 }
 
+OTHER_CREATION_REASON: Final = "not created for another reason"
+
 _REASONS: Final = re.compile(r"Failed(?:To)?Create\w*|\w*Creat(?:e|ion)\w*Failed")
 _POD_REFUSED: Final = re.compile(r'\b(?:pods "[^"]*" is forbidden|Pod "[^"]*" is invalid): ')
 _EXISTS: Final = re.compile(r'([a-z]+)[\w.]* "([^"]+)" already exists$')
@@ -84,7 +86,7 @@ class CreationRefusal(NamedTuple):
     @property
     def reason(self) -> str:
         """The kind of error, without names and figures."""
-        return _COUNTABLE_REASONS.get(self.code, "not created for another reason")
+        return _COUNTABLE_REASONS.get(self.code, OTHER_CREATION_REASON)
 
     def quota_quantities(self, word: str) -> dict[str, str]:
         """Return the amounts that a quota's message lists as `requested`, `used` or `limited`."""
