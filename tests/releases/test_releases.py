@@ -397,7 +397,7 @@ def test_replay_attributes_divergence_to_rules_of_an_earlier_release(ganger, rel
     unpack(release)
     code, out, _ = ganger("--cluster", cluster, "replay")
     assert code == 1
-    assert "Earlier rules made this decision: those of ganger 0.1.0." in out
+    assert "ganger 0.1.0 made the logged decision, under earlier rules" in out
     found = json.loads(ganger("--cluster", cluster, "replay", "-o", "json").out)["divergence"]
     assert (found["scheduler"], found["earlierRules"]) == ("ganger 0.1.0", True)
 
