@@ -99,7 +99,7 @@ def _too_deep_tree_cause(tree: Tree) -> RootCause | None:
 
 def _forbidden_child_cause(state: State, root: Group, child: Group, broken: TreeRule) -> RootCause:
     if broken is TreeRule.WORKLOAD:
-        fact = f"names the Workload {child.workload}, and the root {root.name} names {root.workload}"
+        fact = f'names the Workload "{child.workload}", but the root {root.name} names "{root.workload}"'
         rule = "all groups of a tree must name the same Workload"
     elif broken is TreeRule.BASIC_CHILD:
         fact = f"has the policy basic, and its parent {child.parent} is a gang"
@@ -169,10 +169,9 @@ def _split_domains_cause(state: State, group: Group, broken: TreeRule) -> RootCa
         summary = f"a member runs on {first.node}, which has no label {group.topology_key}"
         where = f"that member is {format_pod_names([first])}"
     elif broken is TreeRule.SEVERAL_DOMAINS and len(places) > 1:
-        apart = ", ".join(f"{format_pod_names(pods)} in {domain}" for domain, pods in places.items())
         noun, domains = domain_noun(group.topology_key), first_few(map(str, places))
         summary = f"all members must run in one {noun}, but they are running in {domains}"
-        where = f"there are {apart}"
+        where = ", ".join(f"{noun} {domain} has {format_pod_names(pods)}" for domain, pods in places.items())
     else:
         return None
     return RootCause(

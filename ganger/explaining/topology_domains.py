@@ -53,7 +53,8 @@ def describe_lack_of_domain(finding: GroupFinding, *, where: str = "") -> str:
     """Say that no topology domain takes the group, and name the resource if all domains lack the same one."""
     noun = domain_noun(str(finding.topology_key))
     first, *others = {each.resource for each in finding.placements}
-    lack = f"has enough free {first}" if first and not others else "can take them all"
+    is_short = first and not others and all(int(each.free) < int(each.asked) for each in finding.placements)
+    lack = f"has enough free {first}" if is_short else "can take them all"
     return f"its Pods must run in one {noun}, and no {noun}{where} {lack}"
 
 

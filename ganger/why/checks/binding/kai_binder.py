@@ -149,12 +149,12 @@ def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
 
 def _diagnose_reservation_pod(case: Case, pod: Ref) -> tuple[Phrase, Remedy]:
     """Return a clause on the reservation Pod, and its remedy. The binder deletes it after each failure."""
-    why = ("that is ", pod)
     real = case.original or case
     if pod.key in real.state.pods and (obstacle := diagnose_obstacle(real, pod)):
-        return (*why, obstacle.reason), obstacle.remedy(Fix.FIX_BINDING)
+        return (pod, " is not running", obstacle.reason), obstacle.remedy(Fix.FIX_BINDING)
     phrase = ("read the Events of ", pod, " to see why KAI's reservation Pods do not start")
-    return why, Remedy(kind=Fix.FIX_BINDING, phrase=phrase, commands=(kubectl_on_object("describe", pod),))
+    remedy = Remedy(kind=Fix.FIX_BINDING, phrase=phrase, commands=(kubectl_on_object("describe", pod),))
+    return ("that is ", pod), remedy
 
 
 def kai_pod_groups(case: Case) -> list[dict[str, Any]]:

@@ -50,11 +50,8 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     """Return the finding for a gang that needs new Pods, since no member waits for a node."""
     needs, noun = short.group.min_count, "Pod" if short.group.kind == POD_GROUP else "group"
     lacking = needs - short.counted
-    stands = f"{by_count(short.counted, 'is', 'are')} bound"
-    if short.has_succeeded:
-        stands += f" or {by_count(short.counted, 'has', 'have')} succeeded"
     summary = f"its gang is {count_noun(lacking, noun)} short of its minimum of {needs}"
-    has = f"{short.counted} of {count_noun(needs, noun)} {stands}"
+    succeeded = [("Pods that have succeeded count toward the minimum",)] if short.has_succeeded else []
     missing = by_count(lacking, "the missing Pod", f"the {lacking} missing Pods")
     if short.group.kind != POD_GROUP:
         missing = "the missing Pods"
@@ -70,7 +67,7 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
         code="binding.short",
         status=status,
         summary=(summary,),
-        clauses=(*([(*leaves, f" {verb} too few Pods")] if leaves else ()), (has,), (why,)),
+        clauses=(*([(*leaves, f" {verb} too few Pods")] if leaves else ()), (why,), *succeeded),
         remedies=untested_remedy(Fix.NEXT_STEP, step),
         results_from=(Stage.STARTUP,),
     )
