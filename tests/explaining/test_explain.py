@@ -128,7 +128,7 @@ SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
             VerdictKind.GATED,
             "gated",
             "waiting for scheduling gates: [example.com/data example.com/quota]",
-            "1 of 2 members has scheduling gates, so the whole group waits",
+            "1 of 2 members has scheduling gates, so the whole group is waiting",
             id="a member has gates",
         ),
         pytest.param(
@@ -137,7 +137,7 @@ SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
             VerdictKind.GATED,
             "gated",
             GATED_MESSAGE,
-            "1 of 2 members has scheduling gates, so the whole group waits",
+            "1 of 2 members has scheduling gates, so the whole group is waiting",
             id="the member with gates",
         ),
         pytest.param(
@@ -146,7 +146,7 @@ SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
             VerdictKind.GATED,
             "gated",
             "waiting for scheduling gates: [example.com/data example.com/quota]",
-            "1 of 2 members has scheduling gates, so the whole group waits",
+            "1 of 2 members has scheduling gates, so the whole group is waiting",
             id="a sibling of the member with gates",
         ),
         pytest.param(

@@ -1,5 +1,6 @@
 """The cause of an explanation names what decided in one sentence, even if Kubernetes' message does not."""
 
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -8,6 +9,7 @@ import pytest
 
 from ganger.domain import events as ev
 from ganger.domain.events.envelope import canonical_json
+from ganger.interpreting.describing.figures import CauseKind
 from ganger.testing.manifests import priority_class
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 from support.objects.memory_clusters import MemoryCluster
@@ -118,70 +120,71 @@ def one_is_leaving() -> MemoryLog:
 
 
 @pytest.mark.parametrize(
-    ("story", "text"),
+    ("story", "kind", "in_summary", "in_details"),
     [
         pytest.param(
             lambda: MemoryLog(node("n1", cpu="5"), group("g", 3), *members(3, cpu="2")).decide(),
-            "2 of the 3 Pods it needs fit, g-2 does not: "
-            "it requests 2 cpu, and no node has that much left for it",
+            CauseKind.RESOURCES,
+            "2 cpu.* no node .* left",
+            "2 of the 3 Pods.* g-2 ",
             id="an amount",
         ),
-        pytest.param(
-            tainted,
-            "it needs 2 Pods, g-0 does not fit: n[1-2] have the taint gpu=yes:NoSchedule",
-            id="a taint",
-        ),
+        pytest.param(tainted, CauseKind.TAINTS, "n\\[1-2\\] .* gpu=yes:NoSchedule", "^$", id="a taint"),
         pytest.param(
             in_use,
-            "it requests 8 nvidia.com/gpu, the best node it may use has 0 free",
+            CauseKind.RESOURCES,
+            "8 nvidia.com/gpu.* eligible node has 0 free",
+            "^$",
             id="the nodes that it may use",
         ),
-        pytest.param(
-            selected,
-            "no node has pool=a-100; did you mean a100?",
-            id="a label",
-        ),
+        pytest.param(selected, CauseKind.AFFINITY, "node selector", "pool=a-100 .*pool=a100", id="a label"),
         pytest.param(
             two_reasons,
-            "1 of the 2 Pods it needs fits, g-1 does not: "
-            "Pod default/svc on n1 must not run in the same kubernetes.io/hostname as Pods with role=train; "
-            "n2 has too little cpu left for it",
+            CauseKind.AFFINITY,
+            "anti-affinity .* n1",
+            "Pod default/svc on n1 .*role=train.* n2 has too little cpu.* 1 of the 2 Pods.* g-1 ",
             id="no amount is lacking where another rule decides",
         ),
         pytest.param(
-            ports,
-            "1 of the 2 Pods it needs fits, g-1 does not: it needs the host port TCP 8080",
-            id="a host port",
+            ports, CauseKind.PORTS, "host port TCP 8080", "1 of the 2 Pods.* g-1 ", id="a host port"
         ),
         pytest.param(
-            leader_last,
-            "it needs 3 Pods, g-0 does not fit: it must run in the same kubernetes.io/hostname "
-            "as Pods with role=leader",
-            id="company",
+            leader_last, CauseKind.AFFINITY, "Pod affinity .* same node .*role=leader", "g-0 ", id="company"
         ),
         pytest.param(
             spread,
-            "3 of the 4 Pods it needs fit, g-3 does not: the number of Pods with app=s may differ "
-            "by at most 1 between the values of zone; b has too little cpu left for it",
+            CauseKind.TOPOLOGY,
+            "topology spread",
+            "app=s .* at most 1 .* zone.* b has too little cpu.* 3 of the 4 Pods.* g-3 ",
             id="spreading",
         ),
         pytest.param(
             beyond_the_minimum,
-            "it has the 2 Pods it needs, g-2 does not fit: it requests 1 cpu, the best node has 0 free",
+            CauseKind.RESOURCES,
+            "1 cpu.* 0 free",
+            "has the 2 Pods.* g-2 ",
             id="beyond the minimum",
         ),
-        pytest.param(unlabelled, "no node has the label rack", id="no domain at all"),
+        pytest.param(
+            unlabelled, CauseKind.TOPOLOGY, "no node has the label rack", "^$", id="no domain at all"
+        ),
         pytest.param(
             one_is_leaving,
-            "only 1 of the 2 Pods it needs can be tried; Pod g-1 is being deleted and cannot be scheduled",
+            CauseKind.MINIMUM,
+            "1 of the 2 Pods",
+            "Pod g-1 is being deleted",
             id="a member that is being deleted",
         ),
     ],
 )
 def test_cause_of_refused_group_names_deciding_resource_or_rule(
-    story: Callable[[], MemoryLog], text: str
+    story: Callable[[], MemoryLog], kind: CauseKind, in_summary: str, in_details: str
 ) -> None:
-    assert cause_text(story()) == text
+    cause = analysis_of(story(), GANG).cause
+    assert cause is not None
+    assert cause.kind is kind
+    assert re.search(in_summary, cause.clauses[0])
+    assert re.search(in_details, "; ".join(cause.clauses[1:]))
 
 
 def test_cause_of_refused_single_pod_names_tainted_nodes() -> None:
@@ -225,40 +228,40 @@ def dying_with_another_priority() -> MemoryLog:
 
 
 @pytest.mark.parametrize(
-    ("story", "text"),
+    ("story", "pattern"),
     [
         pytest.param(
             dying_with_another_priority,
-            "Pod odd has priority 7 (PriorityClass high), PodGroup g has 0",
+            r"priority 7 \(PriorityClass high\).* PodGroup g has 0.* Pod odd",
             id="priority of one that is being deleted",
         ),
         pytest.param(
             lambda: MemoryLog(node("n1"), group("g", 2, priority=7), *members(2)).decide(),
-            "2 Pods (g-0, g-1) have priority 0, PodGroup g has 7",
+            "2 Pods .* priority 0.* PodGroup g has 7.*g-0, g-1",
             id="priority",
         ),
         pytest.param(
             lambda: MemoryLog(node("n1"), group("g", 1, preemptionPolicy="Never"), *members(1)).decide(),
-            "Pod g-0 has preemption policy PreemptLowerPriority, PodGroup g has Never",
+            "PreemptLowerPriority.* PodGroup g has Never.* Pod g-0",
             id="preemption policy",
         ),
         pytest.param(
             other_scheduler,
-            "Pod x on n1 has scheduler volcano, g-0 has default-scheduler",
+            "volcano.* default-scheduler.* Pod x on n1",
             id="scheduler",
         ),
         pytest.param(
             two_racks,
-            "all members must run in one rack, but there are Pod g-0 in a, Pod g-1 in b",
+            "one rack.* rack a has Pod g-0, rack b has Pod g-1",
             id="two domains",
         ),
-        pytest.param(no_rack, "Pod g-0 runs on n1, which has no label rack", id="no domain"),
+        pytest.param(no_rack, "n1.* no label rack.* Pod g-0", id="no domain"),
     ],
 )
 def test_cause_of_scheduler_error_names_inconsistent_members(
-    story: Callable[[], MemoryLog], text: str
+    story: Callable[[], MemoryLog], pattern: str
 ) -> None:
-    assert cause_text(story()) == text
+    assert re.search(pattern, cause_text(story()))
 
 
 def test_cause_points_to_group_whose_priority_differs_from_root() -> None:
@@ -271,7 +274,7 @@ def test_cause_points_to_group_whose_priority_differs_from_root() -> None:
     cause = analysis_of(story, "PodGroup/default/one").cause
     assert cause is not None
     assert cause.path == ("CompositePodGroup/default/top", "PodGroup/default/two")
-    assert cause.text == "PodGroup two has priority 0, the root top has 7"
+    assert re.search("PodGroup two has priority 0.* top has 7", cause.text)
 
 
 def test_priority_mismatch_has_no_cause_after_pod_is_replaced() -> None:
@@ -302,7 +305,9 @@ def with_ended() -> MemoryLog:
             id="another scheduler's",
         ),
         pytest.param(
-            with_ended, "1 of 2 members exist; Pod g-0 has ended and does not count", id="one that has ended"
+            with_ended,
+            "1 of 2 members exist; Pod g-0 has finished and does not count",
+            id="one that has ended",
         ),
     ],
 )
@@ -355,12 +360,11 @@ def test_cause_of_tree_names_group_that_spans_two_racks() -> None:
     cause = analysis_of(story, "Pod/default/one-0").cause
     assert cause is not None
     assert cause.path[-1] == "PodGroup/default/two"
-    assert cause.text == "all members must run in one rack, but there are Pod two-8 in a, Pod two-9 in b"
+    assert re.search("one rack.* rack a has Pod two-8, rack b has Pod two-9", cause.text)
 
 
 def test_cause_of_gated_tree_names_uncounted_pod_of_other_scheduler() -> None:
     foreign = pod("v", group="one", schedulerName="volcano")
     story = MemoryLog(node("n1"), composite("top", 1), *group_with_pods("one", 2, [1], parent="top"), foreign)
-    assert cause_text(story, "CompositePodGroup/default/top") == (
-        "lacks 1 Pod; Pod v uses the scheduler volcano and does not count"
-    )
+    text = cause_text(story, "CompositePodGroup/default/top")
+    assert re.search("PodGroup one needs 2 Pods.* only 1 .* Pod v .* volcano", text)

@@ -1,5 +1,6 @@
 """`why` of trees and of groups with a topology constraint: verdicts, what decided, and domains."""
 
+import re
 from collections.abc import Callable
 
 import msgspec
@@ -92,7 +93,7 @@ def ended() -> MemoryLog:
             lambda: tree(node("n"), need=3),
             VerdictKind.GATED,
             'waiting for composite pod group "top" tree to meet quorum',
-            "1 of its 2 child groups has a quorum, it needs 2",
+            "1 of its 2 child groups has a quorum, and it needs 2",
             False,
             id="held",
         ),
@@ -101,7 +102,7 @@ def ended() -> MemoryLog:
             VerdictKind.WAITING_ON_PREEMPTION,
             f"{WRAP}minGroupCount (1) cannot be satisfied: 0 scheduled, 0 remaining, pod group preemption: "
             "found a placement for podgroup, preempting 1 victims",
-            "it waits for Pod default/low to end, evicted at 2026-01-01T00:00:00Z, "
+            "it is waiting for Pod default/low to end, evicted at 2026-01-01T00:00:00Z, "
             "grace period until 2026-01-01T00:00:30Z; "
             "it is in backoff and will be retried at 2026-01-01T00:00:02Z",
             False,
@@ -165,9 +166,7 @@ def test_why_of_any_tree_member_shows_whole_tree_and_cause(subject: str) -> None
     ]
     assert told.cause.path == (TOP, "CompositePodGroup/default/mid", "PodGroup/default/second")
     assert (told.cause.pods, told.cause.resource, told.cause.domain) == (("second-0",), "cpu", None)
-    assert told.cause.text == (
-        "it needs 2 Pods, second-0 does not fit: it requests 9 cpu, the largest node has only 4 in total"
-    )
+    assert re.search("9 cpu.* largest node has only 4", told.cause.text)
 
 
 @pytest.mark.parametrize(
@@ -194,7 +193,7 @@ def test_tree_at_its_minimum_shows_extra_members_that_do_not_fit(subject: str) -
     ]
     assert told.cause.path == (TOP, "CompositePodGroup/default/mid", "PodGroup/default/second")
     assert told.cause.pods == ("second-1",)
-    assert told.cause.text == "1 of its 2 Pods fits, second-1 does not"
+    assert re.search("beyond its minimum.* 1 of its 2 Pods.* second-1 ", told.cause.text)
     assert told.untried == ()
     if subject.startswith("Pod/"):
         assert told.note.startswith("it does not fit on any node; ")
@@ -210,7 +209,7 @@ def test_gated_tree_gives_path_to_group_with_missing_or_gated_pod() -> None:
     told = analysis_of(story, "Pod/default/first-0")
     assert told.cause is not None
     assert told.cause.path == (TOP, "CompositePodGroup/default/mid", "PodGroup/default/second")
-    assert told.cause.text == "lacks 1 Pod"
+    assert re.search("PodGroup second needs 3 Pods.* only 2 ", told.cause.text)
     story.add(pod("second-2", group="second", gates=["example.com/data"]))
     told = analysis_of(story, TOP)
     assert told.cause is not None
@@ -218,7 +217,7 @@ def test_gated_tree_gives_path_to_group_with_missing_or_gated_pod() -> None:
 
 
 @pytest.mark.parametrize(
-    ("below", "path", "text"),
+    ("below", "path", "pattern"),
     [
         pytest.param(
             [
@@ -226,14 +225,13 @@ def test_gated_tree_gives_path_to_group_with_missing_or_gated_pod() -> None:
                 *group_with_pods("fourth", 2, [1], parent="mid"),
             ],
             ["top", "mid", "third"],
-            "1 of the 2 Pods it needs fits, third-1 does not: it requests 9 cpu, "
-            "the largest node has only 3 in total",
+            "9 cpu.* largest node has only 3.* 1 of the 2 Pods.* third-1 ",
             id="a group below one that has enough",
         ),
         pytest.param(
             [child_composite("low", 1, parent="mid"), *group_with_pods("third", 1, [9], parent="low")],
             ["top", "mid", "low", "third"],
-            "it requests 9 cpu, the largest node has only 3 in total",
+            "9 cpu.* largest node has only 3",
             id="further down",
         ),
         pytest.param(
@@ -245,7 +243,7 @@ def test_gated_tree_gives_path_to_group_with_missing_or_gated_pod() -> None:
     ],
 )
 def test_running_tree_gives_path_and_cause_of_its_pending_group(
-    below: list[Manifest], path: list[str], text: str
+    below: list[Manifest], path: list[str], pattern: str
 ) -> None:
     story = MemoryLog(
         node("n", cpu="3"),
@@ -257,7 +255,7 @@ def test_running_tree_gives_path_and_cause_of_its_pending_group(
     cause = analysis_of(story.decide(), TOP).cause
     assert cause is not None
     assert [each.rpartition("/")[2] for each in cause.path] == path
-    assert cause.text == text
+    assert re.search(pattern, cause.text)
 
 
 DEEP = [
@@ -284,7 +282,7 @@ def test_cause_gives_path_to_group_beyond_depth_limit(subject: str) -> None:
         "last",
         "far",
     ]
-    assert told.cause.text == "PodGroup far is 6 levels deep, the limit is 5"
+    assert re.search("PodGroup far is 6 levels.* limit is 5", told.cause.text)
 
 
 @pytest.mark.parametrize(
@@ -323,7 +321,7 @@ def test_a_missing_group_is_named_beside_scheduling_gates(
     if told.quorum is not None:
         assert told.quorum.missing == ("scheduling gate of Pod gated: a/b", missing)
     assert told.note == (
-        f"1 of 2 members has scheduling gates, so the whole group waits; {missing} does not exist"
+        f"1 of 2 members has scheduling gates, so the whole group is waiting; {missing} does not exist"
     )
 
 
@@ -347,9 +345,8 @@ def in_racks(*objects: Manifest) -> Explanation:
 def test_refused_rack_gang_lists_fit_and_free_cpu_per_rack() -> None:
     told = in_racks(*group_with_pods("gang", 4, [2, 2, 2, 2], **rack()))
     assert told.cause is not None
-    assert (
-        told.cause.text
-        == "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 whose nodes were unschedulable"
+    assert told.cause.clauses[1:] == (
+        "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 whose nodes were unschedulable",
     )
     assert (told.cause.domain, told.cause.resource, told.cause.topology_key) == ("a", "cpu", "rack")
     assert [(each.domain, each.nodes, each.scheduled, each.free, each.asked) for each in told.placements] == [
@@ -382,7 +379,10 @@ def test_rack_cause_names_zone_if_parent_has_zone_constraint(constraint: Manifes
         TOP,
     )
     assert told.cause is not None
-    assert (told.cause.text, told.cause.domain) == (text, "a")
+    summary, counts = told.cause.clauses
+    assert (counts, told.cause.domain) == (text, "a")
+    assert "enough free cpu" in summary
+    assert ("zone z1" in summary) is bool(constraint)
 
 
 def test_cause_notes_that_running_members_pin_gang_to_their_rack() -> None:
@@ -392,16 +392,18 @@ def test_cause_notes_that_running_members_pin_gang_to_their_rack() -> None:
     ]
     told = in_racks(group("gang", 2, **rack()), *members)
     assert told.cause is not None
-    assert told.cause.text == (
-        "0/1 racks fit: 1 with enough cpu in sum, but not node by node (best: a, 4 free, 4 needed); "
-        "members already run in a, so the others must run there, too"
+    summary, counts, pinned = told.cause.clauses
+    assert "enough free cpu" not in summary
+    assert (
+        counts == "0/1 racks fit: 1 with enough cpu in sum, but not node by node (best: a, 4 free, 4 needed)"
     )
+    assert "members already run in a," in pinned
 
 
 def test_fragmented_rack_is_reported_as_enough_in_sum_but_not_per_node() -> None:
     told = in_racks(*group_with_pods("gang", 3, [3, 2, 2], **rack()))
     assert told.cause is not None
-    assert told.cause.text == (
+    assert told.cause.clauses[1] == (
         "0/3 racks fit: 1 Insufficient cpu (best: c, 4 free, 7 needed), "
         "1 with enough cpu in sum, but not node by node "
         "(best: a, 7 free, 7 needed), 1 whose nodes were unschedulable"

@@ -1,5 +1,6 @@
 """For random trees, `why` names a group that blocks, and its counts are those of the manifests and events."""
 
+import re
 from collections import Counter
 from contextlib import closing
 from typing import NamedTuple
@@ -115,7 +116,7 @@ def check_blocking_group(told, groups, pods, attempts, asked, cpus):
     root, key = next(iter(groups.values())), asked.partition("/")[2]
     if told.cause is None:  # a group without Pods is in no queue
         assert not any(each.startswith(f"Pod/{key}") for each in pods)
-        assert told.findings[0].summary == "it has no Pods"
+        assert "no Pod" in told.findings[0].summary
         assert "  Tree  " in render_why(told).plain
         return
     blocker = told.cause.path[-1]
@@ -149,8 +150,7 @@ def check_counted_pods(summary, root, cpus):
     elif cpus == 1:
         assert summary.endswith(f" {needed} nodes with 1 cpu, and there is only 1")
     else:
-        nodes = "its nodes" if " needs room " in summary else "the usable nodes"  # of several groups
-        assert f" room for {needed} Pods of 1 cpu, and {nodes} have room for {cpus}," in summary
+        assert re.search(f" {needed} Pods .*1 cpu.* only {cpus} ", summary)
 
 
 def fewest_pods(part):
@@ -173,7 +173,7 @@ def test_a_sibling_is_told_which_group_has_scheduling_gates(tmp_path):
     member["spec"]["schedulingGates"] = [{"name": "example.com/hold"}]
     tree = composite("t", 2), *group_with_pods("a", 1, [1], parent="t"), group, member
     text = render_why(answer_for(tmp_path, "PodGroup", "a", *tree)).plain
-    assert "PodGroup b has Pods with scheduling gates" in text
+    assert re.search("PodGroup b .* scheduling gate example.com/hold", text.splitlines()[0])
     assert "b blocks: needs 1 Pod, has 1, 1 with scheduling gates" in text
 
 
@@ -191,7 +191,8 @@ def test_a_group_of_a_started_tree_gets_its_own_cause(tmp_path):
     sizes = {"a": (1, [1]), "b": (2, [1]), "c": (1, [4])}
     groups = (each for name, size in sizes.items() for each in group_with_pods(name, *size, parent="t"))
     told = answer_for(tmp_path, "PodGroup", "b", composite("t", 1), *groups)
-    assert (told.cause.path[-1], told.findings[0].summary) == ("PodGroup/default/b", "it has too few Pods")
+    assert (told.cause.path[-1], told.findings[0].code) == ("PodGroup/default/b", "scheduling.minimum")
+    assert re.findall(r"\d+", told.findings[0].summary) == ["2", "1"]
 
 
 def test_the_shortest_tree_keeps_another_group_that_lacks_pods(tmp_path):

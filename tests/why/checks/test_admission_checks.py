@@ -1,4 +1,6 @@
-"""A job that an AdmissionCheck of Kueue has refused does not wait for room."""
+"""A job that an AdmissionCheck of Kueue has refused does not wait for quota."""
+
+import re
 
 import pytest
 
@@ -44,11 +46,13 @@ def deactivated():
 def test_a_rejected_job_needs_the_checks_objection_removed(objects):
     told = answer(objects, FIT, forks=20)
     main = told.findings[0]
-    assert main.summary == "an AdmissionCheck of Kueue has rejected it"
+    assert main.status == "blocks"
+    assert "AdmissionCheck" in main.summary
+    assert "rejected" in main.summary
     assert REASON in main.said.message
-    assert "room" not in main.text
+    assert not re.search("quota|capacity|free", main.text)
     assert told.outlook != "waiting"
-    assert "remove the cause" in told.would_help[0].change
+    assert "what the AdmissionCheck reports" in told.would_help[0].change
     assert not any(each.proved for each in told.would_help)
 
 

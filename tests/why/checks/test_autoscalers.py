@@ -12,15 +12,15 @@ from support.paths import DATA
 
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters/autoscalers/cases.json.gz").read_bytes()))
 TOLD = {
-    "below-minimum": ("stuck", "3 of 4 members exist", "lower the label min-available"),
+    "below-minimum": ("stuck", "is 4, but parallelism of Job train is 3", "lower the label min-available"),
     "consolidation-evicts": (
         "idle",
         "evicted by karpenter to remove its node",
         "karpenter.sh/do-not-disrupt",
     ),
-    "kueue-waits-at-zero": ("waiting", "ClusterQueue ml has 24 free", "wait for the end of Job first"),
+    "kueue-waits-at-zero": ("waiting", "ClusterQueue ml has 24 free", "wait for Job first"),
     "leader": ("stuck", "it sees only the leaders", "create all its Pods at once"),
-    "limit-behind-a-job": ("waiting", "the limits of NodePool gpu", "wait for the end of Job first"),
+    "limit-behind-a-job": ("waiting", "the limits of NodePool gpu", "wait for Job first"),
     "limit-beside-a-full-pool": ("stuck", "NodePool gpu (24 nvidia.com/gpu)", "gpu to at least 32"),
     "limit-in-a-gang": ("waiting", "too low for 1 more node", "raise spec.limits of NodePool gpu"),
     "limit-with-two-pools": ("waiting", "the limits of NodePool gpu", "raise spec.limits of NodePool gpu"),
@@ -28,7 +28,7 @@ TOLD = {
     "one-zone": ("stuck", "needs one topology.kubernetes.io/zone", "required pod affinity"),
     "pool-not-ready": ("stuck", "NodePool gpu is not ready", "create the node class KWOKNodeClass gpu"),
     "pool-taint": ("stuck", "dedicated:NoSchedule of NodePool gpu", "tolerate dedicated:NoSchedule"),
-    "scale-from-zero": ("waiting", "Karpenter starts 4 nodes", "wait until the new nodes are ready"),
+    "scale-from-zero": ("waiting", "starting 4 nodes", "wait until the new nodes are ready"),
     "selector": ("stuck", "no node of NodePool gpu would have pool=h100", "give its nodes pool=h100"),
     "withheld-at-limit": ("stuck", "the limits of NodePool gpu", "gpu to at least 32"),
 }
@@ -73,7 +73,7 @@ def test_the_autoscalers_answer_is_the_cause_and_its_cure_is_first(ganger, name)
         cause,
         first,
     )
-    assert not re.search(r"add (a|\d+) nodes?|device plugin", " ".join((cause, first, *others)))
+    assert not re.search(r"(?<!not )add (a|\d+) nodes?|device plugin", " ".join((cause, first, *others)))
 
 
 def test_without_an_answer_of_the_autoscaler_the_outlook_is_unknown(ganger):
@@ -90,7 +90,7 @@ def test_refusal_in_unknown_words_is_quoted_and_unread_pools_are_named(ganger):
         if event["reason"] == "FailedScheduling":
             event["message"] = "the moon is in the way"
     said = ganger(dump, "why", "job/train", "-n", "team-ml").unwrapped
-    assert ("the moon is in the way" in said, "its NodePools were not read" in said) == (True, True)
+    assert ("the moon is in the way" in said, "NodePools were not read" in said) == (True, True)
     assert "device plugin" not in said
 
 
@@ -106,7 +106,7 @@ def test_node_is_overdue_by_the_first_scale_up_although_its_claim_was_replaced(g
             earlier | {"firstTimestamp": time, "lastTimestamp": time, "message": f"{event['message']}0"}
         )
     outlook, cause, _ = why(ganger, dump)
-    assert (outlook, "overdue: the first scale-up was 17m ago" in cause) == ("unknown", True)
+    assert (outlook, "overdue" in cause, "17m ago" in cause) == ("unknown", True, True)
 
 
 def test_eviction_by_a_scale_down_of_cluster_autoscaler_gets_its_annotation(ganger):

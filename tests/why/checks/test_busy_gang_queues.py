@@ -1,5 +1,7 @@
 """Queues of Volcano and KAI in a cluster that is too small, or in which several gangs wait."""
 
+import re
+
 import pytest
 
 from support.objects.job_objects import NODE, new_job, owned, pod
@@ -48,8 +50,8 @@ def proved_remedies(told):
 @pytest.mark.parametrize(
     ("gangs", "words"),
     [
-        (gang("train", 65), "the cluster allows 64"),
-        ([*gang("old", 40, "Running", nodeName="n"), *gang("train", 30)], "the cluster has 24 free"),
+        (gang("train", 65), "cluster-wide limit allows 64"),
+        ([*gang("old", 40, "Running", nodeName="n"), *gang("train", 30)], "cluster-wide limit has 24 free"),
     ],
 )
 def test_volcano_quota_message_is_explained_as_cluster_too_small_or_full(gangs, words):
@@ -81,7 +83,8 @@ def test_raise_capability_remedy_lists_earlier_gangs_as_competitors():
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
     raised = proved_remedies(told)["raiseQuota"]
     assert (raised.after, raised.rivals) == ("10", ("Job/team/first",))
-    assert told.would_help[0].change == "wait: Job first is ahead of it, and needs the same quota"
+    assert told.would_help[0].kind == "waitForJobs"
+    assert re.findall(r"Job (\w+)", told.would_help[0].change) == ["first"]
 
 
 def test_waiting_is_not_advised_behind_enqueued_gang_that_fits_no_node():

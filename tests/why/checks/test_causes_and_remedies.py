@@ -50,13 +50,12 @@ def words(phrase):
 
 def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
     main, *others = remedied_findings(saved("ray-head-no-room"), "RayJob/lab/embed")
-    assert "deadlock with RayJob rank: it uses 16 cpu, and needs room for its head Pod" in words(
-        main.sentence
-    )
+    assert main.code == "scheduling.deadlock"
+    assert "RayJob rank" in words(main.summary)
+    assert re.search("16 cpu.*head Pod", words(main.sentence))
     first = main.remedies[0]
     assert (first.subjects, first.proved, first.stops_no_work) == (("RayJob/lab/rank",), True, True)
-    lack = "its head Pod needs 1 more node with 4 cpu free (pool=ray), none has that"
-    assert lack in [words(each.summary) for each in others]
+    assert any(re.search("head Pod.* 1 more node.* 4 cpu.*pool=ray", words(each.summary)) for each in others)
 
 
 @pytest.mark.parametrize("part", ["Pod/lab/embed-c7-head-h4x9z", "RayCluster/lab/embed-c7"])
@@ -116,7 +115,7 @@ def test_the_shortage_of_a_huge_job_has_its_true_number_of_pods(replicas, memory
     node = node_with("2")
     node["status"]["allocatable"]["memory"] = "8Ti"
     main = answer([node, *stateful_set("train", spec, HALF, replicas=replicas)], TRAIN).findings[0]
-    assert main.summary.startswith(f"it needs room for {replicas} Pods of 1 {GPU}")
+    assert re.search(f" {replicas} Pods .*1 {GPU}", main.summary)
 
 
 @pytest.mark.parametrize(("kind", "is_deadlock"), [("ReplicaSet", True), ("Job", False)])
@@ -165,7 +164,7 @@ def test_half_created_jobs_sharing_resource_quota_are_in_deadlock(kind, sizes, h
 
 def test_borrowed_cpu_that_prevents_reclaim_is_named_with_quota_remedy():
     main = remedied_findings(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr")[0]
-    assert "must borrow cpu: it needs 16 cpu, and the nominalQuota is 8" in words(main.sentence)
+    assert re.search("must borrow cpu.* 16 cpu.*nominalQuota is 8", words(main.sentence))
     wait, *others = answer(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr", forks=100).would_help
     assert wait.kind == "waitForJobs"
     raised = next(each for each in others if "from 8 to 16 cpu" in each.change)
@@ -215,7 +214,7 @@ def test_dropping_device_selector_of_dra_claim_is_a_proved_remedy(tmp_path, caps
             "read the log of kube-scheduler$",
             "logs -l component=kube-sched",
         ),
-        ("kueue-ungate-refused", "Pod/lab/probe", "read the log of Kueue.*refuse", "logs kueue-controller-"),
+        ("kueue-ungate-refused", "Pod/lab/probe", "read the log of Kueue.*webhook", "logs kueue-controller-"),
         ("jobset-dead-node", "JobSet/lab/tune", "bring gpu-2 back.*out-of-service", "describe node gpu-2"),
     ],
 )

@@ -136,7 +136,7 @@ def leader(ready="True", seconds=0):
 def test_missing_pods_are_expected_for_five_minutes_after_the_last_progress(objects, seconds, status):
     told = ask(objects, seconds)
     assert codes(told)[0] == ("controller.podsNotMade", status)
-    assert status == "waits" or "is created when" not in told.findings[0].text
+    assert status == "waits" or "OrderedReady" not in told.findings[0].text
 
 
 @pytest.mark.parametrize(("cpu", "outlook"), [("1", "waiting"), ("1000", "stuck")])

@@ -97,8 +97,8 @@ def owner_cycle():
         ([batch_job(status={"startTime": "soon"})], "status.startTime: Invalid value: 'soon'"),
         ([batch_job() | {"apiVersion": "batch/v9"}], "its version v9 is unknown"),
         (owner_cycle(), "cycle"),
-        ([pod("a", batch_job())], "Job train: it was not read"),
-        ([batch_job("other"), pod("a", batch_job())], "Job train: it does not exist or was not saved"),
+        ([pod("a", batch_job())], "it was not read"),
+        ([batch_job("other"), pod("a", batch_job())], "it does not exist or was not saved"),
     ],
 )
 def test_invalid_or_unread_job_gives_unknown_finding_with_the_reason(objects, said):

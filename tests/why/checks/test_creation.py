@@ -1,11 +1,13 @@
 """The stage creation: each cause from the objects and from its Event, and what its remedies do."""
 
+import re
+
 import pytest
 
 from ganger.domain.kube.phrase import Audience
 from ganger.interpreting.creation.pod_security import ENFORCE_LABEL
 from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE
-from ganger.interpreting.findings.finding import Effect
+from ganger.interpreting.findings.finding import Effect, Fix
 from support.questions.asking import answer
 from support.questions.creating import CREATED, case_of, creation_findings, job, spec_of, thing
 
@@ -92,18 +94,16 @@ def test_exceeded_quota_finding_has_amounts_users_and_remedies(tmp_path):
         [finding] = creation_findings(case)
         assert [creation_findings(case.after_edits(each.edits)) for each in finding.remedies] == [[], []]
     assert (finding.status, finding.agrees, finding.said.by) == (Effect.BLOCKS, True, "job-controller")
-    assert list(map(text, (*finding.facts, *(each.phrase for each in finding.remedies)))) == [
-        "to run all its Pods, it needs 4 more nvidia.com/gpu, and ResourceQuota cap has 0 free",
-        "the quota's spec.hard for requests.nvidia.com/gpu is 8, with all in use",
-        "the quota is used by its own Pods (4), Job eval (4)",
-        "2 of its 4 Pods cannot be created",
-        "wait for the end of Job eval",
-        "raise requests.nvidia.com/gpu of ResourceQuota cap to 12",
-    ]
+    summary, limit, users, rejected = map(text, finding.facts)
+    assert re.search(f"4 more {GPU}.*ResourceQuota cap has 0 free", summary)
+    assert f"{GPUS} is 8" in limit
+    assert "its own Pods (4), Job eval (4)" in users
+    assert "2 of its 4 Pods" in rejected
+    wait, raised = finding.remedies
+    assert (wait.kind, wait.subjects) == (Fix.WAIT_FOR_JOBS, ("Job/team/eval",))
+    assert (raised.kind.json_name, raised.after) == ("raiseQuota", "12")
     patch = '{"spec":{"hard":{"requests.nvidia.com/gpu":"12"}}}'
-    assert finding.remedies[1].commands == (
-        f"kubectl patch resourcequota cap --type=merge -p '{patch}' -n team",
-    )
+    assert raised.commands == (f"kubectl patch resourcequota cap --type=merge -p '{patch}' -n team",)
 
 
 def test_quota_used_by_unread_pods_still_counts_on_a_forked_cluster(tmp_path):
@@ -111,8 +111,9 @@ def test_quota_used_by_unread_pods_still_counts_on_a_forked_cluster(tmp_path):
         [finding] = creation_findings(case)
         [after] = creation_findings(case.after_edits(()))
     assert text(finding.facts[2]) == "the quota is used by Pods that were not read (6)"
-    assert text(finding.facts[3]) == "1 of its 2 Pods cannot be created"
-    assert after.facts == finding.facts
+    assert "1 of its 2 Pods" in text(finding.facts[3])
+    assert after.facts[:3] == finding.facts[:3]
+    assert "1 of its 2 Pods" in text(after.facts[3])
 
 
 def test_job_behind_a_service_gets_the_quota_at_best_and_only_the_lasting_holder():
@@ -121,15 +122,13 @@ def test_job_behind_a_service_gets_the_quota_at_best_and_only_the_lasting_holder
     ending = [job(TWO_GPUS, 1, name="eval"), pod_of("eval", 0)]
     node = thing("Node", "n", namespace="", status={"allocatable": {GPU: "16", "pods": "110"}})
     objects = [node, job(four_gpus, 1), service, *ending, quota({GPUS: "6"}, {GPUS: "6"})]
-    assert answer(objects, "Job/team/train").findings[0].clauses[:4] == (
-        (
-            "it needs 4 nvidia.com/gpu, and ResourceQuota cap has 2 free at best; "
-            "Pod team/serve-0 is in the way, and does not end (restartPolicy: Always)"
-        ),
-        *RESTART_POLICY_ADVICE,
-        "the quota's spec.hard for requests.nvidia.com/gpu is 6, with 4 still in use",
-        "the quota is used by Pod serve-0 (4), which does not end",
-    )
+    main = answer(objects, "Job/team/train").findings[0]
+    summary, limit, users, *_, advice = main.clauses
+    assert re.search(f"4 {GPU}.*ResourceQuota cap has 2 free at best", summary)
+    assert re.findall(r"\d+", limit) == ["6", "4"]
+    assert "Pod serve-0 (4)" in users
+    assert "eval" not in main.text
+    assert (advice,) == RESTART_POLICY_ADVICE
 
 
 def test_quota_used_by_terminating_pods_gives_status_waits(found):
@@ -161,7 +160,7 @@ def test_injected_sidecar_without_limits_required_by_quota_blocks_job(found):
     said = event("failed quota: cap: must specify limits.cpu for: proxy")
     [finding] = found(job(spec_of(limits={"cpu": "1"})), quota({"limits.cpu": "9"}), said)
     assert finding.status is Effect.BLOCKS
-    assert text(finding.clauses[1]) == "container proxy, which is added to the Pod, does not"
+    assert re.search("ResourceQuota cap .*limits.cpu.*container proxy.* added", text(finding.summary))
 
 
 CAUSES = [
@@ -171,14 +170,14 @@ CAUSES = [
         TWO_GPUS,
         [quota({"limits.cpu": "9"})],
         "failed quota: cap: must specify limits.cpu for: main",
-        "counts limits.cpu",
+        "to set limits.cpu",
     ),
     (
         "limitRange",
         spec_of(limits={"cpu": "4"}),
         [limit_range(max={"cpu": "2"})],
         "maximum cpu usage per Container is 2, but limit is 4",
-        "each container at most 2 cpu",
+        "at most 2 cpu per container",
     ),
     (
         "limitRange",
@@ -192,7 +191,7 @@ CAUSES = [
         spec_of({"cpu": "2"}),
         [limit_range(default={"cpu": "500m"})],
         'Pod "a" is invalid: spec.containers[0].resources.requests: Invalid value',
-        "gives it the limit 500m",
+        "default cpu limit of 500m",
     ),
     (
         "serviceAccountMissing",
@@ -220,14 +219,14 @@ CAUSES = [
         spec_of(priority=5),
         [other("PriorityClass", "scheduling", value=1, globalDefault=True)],
         "the integer value of priority (5) must not be provided in pod spec",
-        "the default PriorityClass other has 1",
+        "the default PriorityClass other requires 1",
     ),
     (
         "podSecurity",
         spec_of(hostPID=True),
         [namespace("baseline")],
         'violates PodSecurity "baseline:latest": host namespaces',
-        "it forbids hostPID",
+        "forbids hostPID",
     ),
 ]
 

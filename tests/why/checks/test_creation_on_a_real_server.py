@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.kube.phrase import Audience
 from ganger.interpreting.creation.pod_security import ENFORCE_LABEL, pod_security_violations
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
@@ -175,9 +176,7 @@ def _list_objects(server, *paths):
 
 
 def _refused_count(finding):
-    refused = finding.summary if finding.shortage is None else finding.clauses[0]
-    number = re.search(r"\d+", refused[0])
-    return int(number[0])
+    return int(re.search(r"rejects (?:its )?(\d+) ", Audience().render(finding.sentence))[1])
 
 
 def test_predicted_quota_and_limit_range_rejections_match_the_api_server(server, tmp_path):

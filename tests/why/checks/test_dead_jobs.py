@@ -131,9 +131,9 @@ def test_eviction_under_way_is_a_turn(arrange, job):
 def test_job_waits_only_for_the_live_holder():
     told = answer(beside_live_job(report(EVICTED), quota="40"), FINETUNE, forks=20)
     assert told.outlook == "waiting"
-    assert [each.change for each in told.would_help if each.is_wait_for_jobs] == [
-        "wait for the end of Job live"
-    ]
+    [wait] = (each.change for each in told.would_help if each.is_wait_for_jobs)
+    assert "Job live" in wait
+    assert "pretrain" not in wait
     assert DELETE_HOLDER in commands(told, proved=True)
 
 
@@ -232,7 +232,7 @@ def test_failed_group_that_kueue_calls_succeeded_is_no_success(run_on):
     named(objects, "align")["status"]["conditions"].append(finished)
     code, out = run_on(objects, "why", "workload/align", "-n", "ml")
     assert code == 1
-    assert out.startswith("Workload ml/align does not run: its 3 Pods have failed")
+    assert out.startswith("Workload ml/align is not running: its 3 Pods have failed")
 
 
 def group_of(system, phases, *, has_job):
@@ -292,7 +292,7 @@ def test_simulated_group_whose_pods_failed_is_a_failed_group(sqlite_store):
 
 def test_failed_group_that_was_evicted_is_not_called_partly_scheduled(run_on):
     _, out = run_on(report(FAILED), "why", "workload/align", "-n", "ml")
-    assert out.startswith("Workload ml/align does not run: its 3 Pods have failed Because")
+    assert out.startswith("Workload ml/align is not running: its 3 Pods have failed Details")
 
 
 def test_failed_group_gets_no_cure_for_the_evictions_that_followed():

@@ -51,7 +51,7 @@ def test_kai_queue_without_parent_is_the_likely_cause_of_a_message_without_reaso
 def test_advice_points_to_the_message_only_if_it_has_a_cause(scheduler, message, has_cause):
     objects = saved("kai-no-reason", ("kai-scheduler", scheduler), (KAI_DEFAULT, message))
     told = answer([each for each in objects if each["kind"] != "Queue"], FIT, forks=5)
-    assert ("gives the reason" in told.findings[0].text) == has_cause
+    assert ("for a reason that" in told.findings[0].text) == has_cause
     assert ("message names" if has_cause else "read the log") in told.would_help[0].change
 
 
@@ -83,7 +83,7 @@ def test_tenant_learns_that_the_daemon_crashes_but_not_its_name():
     newer_words = "ComputeDomain not Ready", "current node not ready in ComputeDomain"
     with case_of(saved("domain-daemon-crashes", newer_words), RING) as case:
         told = why_job(case.cluster, case.ref, now=case.now, sees=Audience.for_tenant("lab").sees)
-    assert "the daemon of that domain crashes" in told.findings[0].text
+    assert "the daemon of that domain is crashing" in told.findings[0].text
     assert told.would_help[0].change.startswith("ask your administrator")
     assert DAEMON not in repr(told)
     assert "nvidia-dra-driver-gpu" not in repr(told)

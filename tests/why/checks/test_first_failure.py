@@ -118,7 +118,7 @@ def test_only_the_log_of_the_first_member_is_advised(first, fate, ran, delay):
 
 def test_peers_that_run_out_of_memory_later_keep_their_finding():
     first, second, _ = ask(broken_job("Job", "failed", 180, 8, SEGFAULT, OOM), 200).findings
-    assert "exit code 139" in first.text
+    assert "code 139" in first.summary
     assert "OOMKilled" in second.text
 
 
@@ -130,4 +130,7 @@ def test_a_job_whose_indexes_have_all_failed_still_has_its_size():
 
 def test_a_failed_job_set_names_the_backoff_limit_of_its_job():
     told = ask(broken_job("JobSet", "failed", 180, 8), 200)
-    assert "Job train-crew-0 have failed more often than its backoffLimit" in told.findings[1].text
+    failed = told.findings[1]
+    assert failed.code == "controller.failed"
+    assert "Job train-crew-0" in failed.summary
+    assert "backoffLimit" in failed.summary

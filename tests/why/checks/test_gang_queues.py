@@ -84,7 +84,7 @@ HELD = {
     ),
     "an idle guarantee": (
         volcano(volcano_queue("a"), volcano_queue("b", guarantee={"resource": FOUR})),
-        "beside what is guaranteed to Queue b, the limit is 4",
+        "guaranteed to Queue b, the limit is 4",
     ),
     "a parent": (
         volcano(volcano_queue("a", parent="p"), volcano_queue("p", capability=FOUR)),
@@ -95,9 +95,9 @@ HELD = {
             *volcano(volcano_queue("a"), volcano_queue("b"), phase="Inqueue"),
             *volcano_gang("big", "b", 9, "Inqueue"),
         ],
-        "share by spec.weight beside Queue b is 4",
+        "spec.weight, in competition with Queue b, is 4",
     ),
-    "closed": (volcano(volcano_queue("a", "Closed")), "Queue a is not open: its state is Closed"),
+    "closed": (volcano(volcano_queue("a", "Closed")), "Queue a is closed"),
     "missing": (volcano(volcano_queue("b")), "Queue a does not exist"),
     "KAI: limit": (
         kai(kai_queue("a", limit=4.5)),
@@ -105,35 +105,39 @@ HELD = {
     ),
     "KAI: an absent limit is 0": (
         kai(kai_queue("a", "p", limit=-1), kai_queue("p")),
-        "gpu.limit is 0; Queue p is above its queue a",
+        "gpu.limit is 0; Queue p is an ancestor of its Queue a",
     ),
     "KAI: quota": (
         kai(kai_queue("a", limit=-1, quota=4), preemptibility="non-preemptible"),
-        "not preemptible, like this one, the Queue's spec.resources.gpu.quota is 4",
+        "not preemptible, so it must stay within the Queue's spec.resources.gpu.quota, which is 4",
     ),
-    "KAI: no leaf": (kai(kai_queue("a", limit=-1), kai_queue("b", "a")), "has queues below it"),
-    "KAI: no parent": (kai(kai_queue("a", "p", limit=-1)), "Queue p, the parent of a, does not exist"),
+    "KAI: no leaf": (kai(kai_queue("a", limit=-1), kai_queue("b", "a")), "Queue a has child Queues"),
+    "KAI: no parent": (
+        kai(kai_queue("a", "p", limit=-1)),
+        "Queue p, the parent of its Queue a, does not exist",
+    ),
 }
+DEPEND_ON_CONFIGURATION = {"a parent", "pending Pods of another queue"}
 
 
 def test_exceeded_capability_is_given_with_its_usage_and_its_holder():
     told = answer(volcano(volcano_queue("a", capability=FOUR)), TRAIN)
-    assert told.findings[0].further_clauses[:3] == (
-        *RESTART_POLICY_ADVICE,
-        "the Queue's spec.capability is 4, with 3 still in use",
-        "the quota is used by PodGroup old (3), which does not end",
-    )
+    *_, limit, users, advice = told.findings[0].further_clauses
+    assert "spec.capability is 4, with 3 " in limit
+    assert "PodGroup old (3)" in users
+    assert (advice,) == RESTART_POLICY_ADVICE
 
 
 @pytest.mark.slow(one_in=3)
-@pytest.mark.parametrize(("objects", "words"), HELD.values(), ids=HELD)
-def test_queue_that_blocks_a_gang_is_reported_as_the_main_cause(objects, words):
+@pytest.mark.parametrize("name", HELD)
+def test_queue_that_blocks_a_gang_is_reported_as_the_main_cause(name):
+    objects, words = HELD[name]
     told = answer(objects, TRAIN, forks=20)
     [(code, status)] = [each for each in codes(told) if each[0].startswith("queue.")]
     assert (code, status) == codes(told)[0] == (code, "blocks")
     assert words in told.findings[0].text
     assert words in told.cause.text
-    assert ("assumed: " in told.cause.text) is (code == "queue.overLimit")
+    assert ("ganger assumes" in told.cause.text) is (name in DEPEND_ON_CONFIGURATION)
     assert "quota" not in told.not_judged
     assert told.would_help
     has_field = code == "queue.overLimit" and "Queue's spec." in told.findings[0].text
@@ -193,16 +197,16 @@ def test_queue_listing_has_quota_limit_usage_and_jobs(listed, objects):
         (
             "kai-topology-alias",
             TRAIN,
-            "it needs 2 nodes with 1 nvidia.com/gpu free in one rack; the best rack, r0, has 1",
+            "2 nodes with 1 nvidia.com/gpu free in one rack, and the best rack, r0, has only 1",
         ),
         ("kai-minimum-zero", "CompositePodGroup/default/train", "requests 2 nvidia.com/gpu"),
-        ("volcano-task-minimum", TRAIN, "train-master-0 does not fit"),
+        ("volcano-task-minimum", TRAIN, "spec.minTaskMember requires (1 of master, 2 of worker)"),
         (
             "volcano-topology",
             TRAIN,
-            "it needs 3 nodes with 1 nvidia.com/gpu in one HyperNode; the best HyperNode, r0, has 2",
+            "3 nodes with 1 nvidia.com/gpu in one HyperNode, and the best HyperNode, r0, has only 2",
         ),
-        ("kai-gpu-fraction", TRAIN, "a part of a GPU (gpu-fraction: 0.5)"),
+        ("kai-gpu-fraction", TRAIN, "gpu-fraction 0.5"),
     ],
 )
 def test_a_gang_is_placed_by_the_rules_of_its_scheduler(name, subject, words):
@@ -221,7 +225,9 @@ def test_gang_fits_across_hyper_nodes_only_if_higher_tier_is_allowed():
     found = saved("volcano-topology")
     members = [{"type": "HyperNode", "selector": {"exactMatch": {"name": name}}} for name in ("r0", "r1")]
     found.append(made("topology.volcano.sh/v1alpha1", "HyperNode", "spine", {"tier": 2, "members": members}))
-    assert "in one HyperNode; the best HyperNode, r0, has 2" in answer(found, TRAIN).finding
+    told = answer(found, TRAIN)
+    assert codes(told)[0] == ("scheduling.topology", "blocks")
+    assert "HyperNode, r0, has only 2" in told.finding
     named(found, "train")["spec"]["networkTopology"]["highestTierAllowed"] = 2
     told = answer(found, TRAIN)
     assert (codes(told)[0][1], told.not_judged) == ("waits", ())
@@ -256,7 +262,9 @@ def test_gpu_fraction_is_not_modelled_unless_no_shared_gpu_has_room():
     )
     assert answer(found, TRAIN).not_judged[0] == "annotation gpu-fraction"
     sharing["metadata"]["annotations"]["gpu-fraction"] = "0.6"
-    assert "No shared GPU has room" in answer(found, TRAIN).finding
+    told = answer(found, TRAIN)
+    assert (codes(told)[0], told.not_judged) == (("scheduling.resources", "blocks"), ())
+    assert "shared" in told.findings[0].summary
 
 
 def test_gpu_fraction_job_is_advised_only_to_wait_or_add_nodes():

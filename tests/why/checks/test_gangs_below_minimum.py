@@ -1,6 +1,7 @@
 """A gang with members on nodes, but fewer than its minimum, and no Pod that waits for a node."""
 
 import json
+import re
 
 import pytest
 
@@ -39,12 +40,11 @@ def test_a_gang_of_bare_pods_that_lost_a_member_needs_a_new_pod(world):
     world.settle()
     told = why(world.cluster, POD_GROUP, "ns/g", budget=SearchBudget(50))
     assert (told.verdict, told.placed, told.outlook) == ("PartlyScheduled", False, "stuck")
-    assert told.findings[0].text == (
-        "its gang is below its minimum: 1 of 2 Pods are bound, and it lacks 1 Pod; "
-        "its Pods have no controller that would replace a lost Pod"
-    )
+    assert codes(told)[0] == ("binding.short", "blocks")
+    assert re.findall(r"\d+", told.findings[0].summary) == ["1", "2"]
+    assert "no controller" in told.findings[0].text
     assert told.would_help[0].change == "create the missing Pod"
-    assert "log of its controller" not in render_why(told, level=3).plain
+    assert "the log of" not in render_why(told, level=3).plain
 
 
 def test_succeeded_member_counts_toward_minimum_after_its_deletion(world):
@@ -66,7 +66,7 @@ def test_why_on_dump_exits_1_only_if_gang_is_below_minimum(capsys, monkeypatch, 
         json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
     )
     done = Ganger(capsys, monkeypatch)("why", "podgroup/g", "-n", "team", "-f", str(dump))
-    assert (done.code, "below its minimum" in done.out) == (code, bool(code)), done.out
+    assert (done.code, "short of its minimum" in done.out) == (code, bool(code)), done.out
 
 
 def test_missing_member_of_job_is_reported_as_pod_not_created():

@@ -52,7 +52,7 @@ def deletions(told):
     [
         (without_pod(full_volcano_queue(), parallelism=0), "Job holder is scaled to zero", DELETE_GROUP),
         (without_pod(full_volcano_queue(), suspend=True), "Job holder is suspended", DELETE_GROUP),
-        (without_pod(full_volcano_queue(), condition("Complete")), "Job holder has ended", DELETE_GROUP),
+        (without_pod(full_volcano_queue(), condition("Complete")), "Job holder has finished", DELETE_GROUP),
         (old_replica_set(), "ReplicaSet serve-old is scaled to zero", DELETE_GROUP),
         (volcano_queue_with(volcano_pod_group("pg-holder", "Inqueue")), "has no owner", DELETE_GROUP),
         (without_pod(full_kueue_queue(), parallelism=0), "Job holder is scaled to zero", DELETE_WORKLOAD),

@@ -20,7 +20,9 @@ def remedies(told):
 
 def test_missing_workload_is_created_with_all_its_gangs():
     told = answer([NODE, *MESH], "Pod/default/mesh-0", forks=50)
-    assert "Workload default/mesh (scheduling.k8s.io/v1alpha1), which does not exist" in told.findings[0].text
+    assert told.findings[0].code == "scheduling.missingGroup"
+    assert "Workload mesh does not exist" in told.findings[0].summary
+    assert "scheduling.k8s.io/v1alpha1" in told.findings[0].text
     gangs = "the gangs crew (minCount 2), head (minCount 1) in spec.podGroups"
     assert remedies(told) == [(f"create the missing Workload default/mesh, for example with {gangs}", True)]
 
@@ -33,7 +35,9 @@ def test_workload_without_the_pod_group_is_not_called_missing():
         "spec": {"podGroups": [{"name": "head", "policy": {"basic": {}}}]},
     }
     told = answer([NODE, workload, *MESH], "Pod/default/mesh-0", forks=50)
-    assert told.findings[0].summary == "its pod group is missing"
+    assert told.findings[0].code == "scheduling.missingGroup"
+    assert "pod group crew" in told.findings[0].summary
+    assert "does not exist" not in told.findings[0].text
     assert [each.kind for each in told.would_help] == ["correctValue"]
 
 
@@ -41,7 +45,8 @@ def test_workload_without_the_pod_group_is_not_called_missing():
 def test_members_that_name_two_schedulers_get_one_cause_and_one_remedy(asked):
     members = [pod("a", group="crew", schedulerName="other"), pod("b", group="crew")]
     told = answer([NODE, group("crew", 2), *members], asked, forks=50)
-    assert told.findings[0].summary == "the members of its gang name different schedulers"
+    assert told.findings[0].code == "scheduling.noScheduler"
+    assert "other and default-scheduler" in told.findings[0].summary
     assert secondary_findings(told) == []
     assert remedies(told) == [("recreate Pod a with schedulerName default-scheduler", True)]
 

@@ -15,20 +15,23 @@ from support.running.observed import added
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "operators" / "cases.json.gz").read_bytes()))
 TOLD = {
     "aborted": ("controller.suspended", "vcctl job resume -N train -n default"),
-    "deadline": ("startup.configMissing", "its deadline is over"),
+    "deadline": ("startup.configMissing", "exceeded its activeDeadlineSeconds"),
     "healthy-lws-runs-unready": ("controller.note", "groups are not ready"),
-    "healthy-ray-autoscaled-up": ("scheduling.resources", "runs, although there is no node"),
+    "healthy-ray-autoscaled-up": ("scheduling.resources", "running, although there is no node"),
     "job-failed-index": (None, "3 wanted"),
     "jobset-depends-on-unready": ("controller.podsNotMade", "probe of Pod tune-driver-0-0-hch2g"),
-    "jobset-exclusive-too-large": ("scheduling.resources", "when its first one has a node"),
+    "jobset-exclusive-too-large": ("scheduling.resources", "when its first Pod has a node"),
     "jobset-gang-depends-on": ("controller.circle", "without dependsOn"),
     "jobset-quota-of-jobs": ("creation.quotaExceeded", "count/jobs.batch of ResourceQuota team to 3"),
-    "jobset-restart-waits-for-terminating": ("startup.crashed", "terminating: Pod tune-node-0-1-gfn8q"),
+    "jobset-restart-waits-for-terminating": (
+        "startup.crashed",
+        "Pod tune-node-0-1-gfn8q is still terminating",
+    ),
     "lws-gang-exclusive": ("controller.circle", "without the annotation"),
     "lws-surge-quota": ("creation.quotaExceeded", "6 wanted"),
     "mpi-launcher-gave-up": ("scheduling.resources", "fold-worker-1 never got a node"),
     "ray-never-ready": ("controller.notReady", "wget: command not found"),
-    "ray-selected-cluster": ("controller.waits", "RayCluster shared lacks a node"),
+    "ray-selected-cluster": ("controller.waits", "RayCluster shared has no node"),
     "ray-validation-failed-later": (
         "controller.failed",
         "Said by kuberay-operator The RayJob spec is invalid",
@@ -36,8 +39,8 @@ TOLD = {
     "rayjob-pods-only": ("scheduling.resources", "16 nvidia.com/gpu"),
     "spark-dynamic-in-conf": (None, "1 wanted"),
     "spark-restricted-namespace": ("scheduling.resources", "64 cpu"),
-    "spark-submission-retried": ("controller.waits", "submitted again"),
-    "volcano-podgroup-lost": ("controller.podsNotMade", "only for a PodGroup"),
+    "spark-submission-retried": ("controller.waits", "submit it again"),
+    "volcano-podgroup-lost": ("controller.podsNotMade", "needs a PodGroup"),
 }
 
 
@@ -80,7 +83,7 @@ def test_why_all_lists_unready_ray_job_although_its_pods_run(ganger):
 
 @pytest.mark.parametrize(
     ("name", "words"),
-    [("lws-gang-exclusive", "their leader has a node"), ("ray-selected-cluster", "lacks a node for")],
+    [("lws-gang-exclusive", "their leader has a node"), ("ray-selected-cluster", "has no node for")],
 )
 def test_a_redacted_log_keeps_what_a_job_waits_for(ganger, name, words):
     Path("watch.json").write_text("\n".join(map(json.dumps, added(*CASES[name]["items"]))))

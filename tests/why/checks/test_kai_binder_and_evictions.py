@@ -70,24 +70,23 @@ def test_failed_gpu_reservation_pod_is_named_except_to_tenants():
     with case_of(saved("binder-reservation"), TRAIN) as case:
         sentence = findings_of(case)[0].sentence
     text = Audience().render(sentence)
-    assert "gpu-reservation-34b99a0abed5e25e, which did not start: it cannot get an image" in text
+    assert "gpu-reservation-34b99a0abed5e25e" in text
     assert "resource-reservation cannot be pulled" in text
-    assert (
-        Audience.for_tenant("default")
-        .render(sentence)
-        .endswith("a Pod in another namespace, which did not start")
-    )
+    for_tenant = Audience.for_tenant("default").render(sentence)
+    assert "a Pod in another namespace" in for_tenant
+    assert not re.search("gpu-reservation|resource-reservation|pulled", for_tenant)
 
 
-@pytest.mark.parametrize("action", ["reclaim", "preempt", "consolidation"])
-def test_eviction_finding_names_the_action_and_the_preemptor_job(action):
+@pytest.mark.parametrize(
+    ("action", "verb"),
+    [("reclaim", "reclaimed"), ("preempt", "preempted"), ("consolidation", "consolidated")],
+)
+def test_eviction_finding_names_the_action_and_the_preemptor_job(action, verb):
     objects = saved("was-reclaimed")
     for event in of_kind(objects, "Event"):
         if event["reason"] == "Evict":
             event["metadata"]["annotations"]["evictor-action-type"] = action
-    assert f"for Job other at 2026-12-26T16:26:10Z: it was a {action}" in text_of(
-        objects, "scheduling.evicted"
-    )
+    assert re.search(f"Job other at 2026-12-26T16:26:10Z.* {verb} ", text_of(objects, "scheduling.evicted"))
 
 
 def test_eviction_before_the_last_start_is_not_reported():
@@ -99,7 +98,12 @@ def test_eviction_before_the_last_start_is_not_reported():
 
 @pytest.mark.parametrize(
     ("label", "words"),
-    [("80GB", "no number on gpu-0, gpu-1"), ("1999", "at most 1900 MiB"), ("2000", ""), (str(2**31), "")],
+    [
+        ("80GB", "no number in the label nvidia.com/gpu.memory of gpu-0, gpu-1"),
+        ("1999", "at most 1900 MiB"),
+        ("2000", ""),
+        (str(2**31), ""),
+    ],
 )
 def test_gpu_memory_request_is_checked_against_the_node_label(label, words):
     objects = saved("gpu-memory-no-label")

@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import re
 from fractions import Fraction
 
 import pytest
@@ -54,7 +55,8 @@ def test_fair_shares_of_two_queues_match_the_upstream_tests_of_kai(
 
 def test_job_above_fair_share_gets_remedies_more_quota_or_fewer_pods():
     told = answer(saved("fair-share"), TRAIN, forks=20)
-    assert "fair share of 16 of 32 gpu; with this job it would use 24" in told.findings[0].text
+    assert codes(told)[0] == ("queue.noReclaim", "blocks")
+    assert re.search("Queue research .* 24 gpu.*fair share .*16 of 32", told.findings[0].summary)
     tested = [each.change for each in told.would_help if each.proved]
     assert any("quota of Queue research from 8 to 24" in each for each in tested)
     assert any("parallelism of Job train from 3 to 2" in each for each in tested)

@@ -51,7 +51,7 @@ def test_more_quota_is_not_enough_without_nodes_of_the_flavor():
     told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=50)
     raised = next(each for each in told.would_help if each.kind == "raiseQuota")
     assert not raised.proved
-    assert "room" in raised.remains
+    assert re.search("2 nodes .*pool=n34-h100", raised.remains)
 
 
 def test_predicted_admission_names_the_preemption_victims():
@@ -73,7 +73,7 @@ def test_unknown_queueing_strategy_gives_unknown_finding_and_no_prediction():
 
 def test_headline_names_queue_position_and_lack_of_quota():
     main = answer(objects_of("own-queue-full"), "Job/n02/train").findings[0]
-    assert main.standing == "waits its turn"
+    assert main.standing == "is waiting"
     assert main.summary == "it needs 8 nvidia.com/gpu, and ClusterQueue n02-a has 4 free"
 
 
@@ -85,7 +85,7 @@ def test_cohort_cycle_is_named_and_admission_is_not_predicted():
         objects.append(cohort | {"spec": {"parentName": parent}})
     told = answer(objects, "Job/n04/train")
     [doubt] = [each for each in told.findings if each.code == "queue.notJudged"]
-    assert "cycle of cohorts: n04-org > top > n04-org" in doubt.text
+    assert "n04-org > top > n04-org" in doubt.text
     assert "insufficient unused quota" in doubt.said.message
     assert told.admission is None
 
@@ -104,7 +104,9 @@ def test_why_reports_when_admission_simulation_hits_its_step_limit(monkeypatch):
     monkeypatch.setattr("ganger.interpreting.quota.cycles.MOST_STEPS", -1)
     told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
     assert told.admission is None
-    assert any("ganger stopped before" in each.text for each in told.findings)
+    assert any(
+        "than ganger simulates" in each.text for each in told.findings if each.code == "queue.notJudged"
+    )
 
 
 def test_admitted_workload_without_a_job_is_reported_as_missing_its_job():
@@ -135,7 +137,7 @@ def test_the_jobs_ahead_are_those_that_kueue_would_admit_first():
         metadata = {"name": name, "namespace": "n02", "uid": name, "creationTimestamp": created}
         objects.append({**own, "metadata": metadata, "spec": own["spec"] | spec})
     wait = answer(objects, "Job/n02/train").would_help[0].change
-    assert wait == "wait: Workload urgent, Workload older are ahead of it, and need the same quota"
+    assert re.findall(r"(?:Workload|Job) ([\w-]+)", wait) == ["urgent", "older"]
 
 
 @pytest.mark.parametrize("is_admitted", [False, True])
@@ -188,8 +190,8 @@ def test_effective_quotas_in_the_cohort_are_named_and_the_spec_is_not_used(kind,
     [changed] = [each for each in objects if (each["kind"], each["metadata"]["name"]) == (kind, name)]
     changed.setdefault("status", {})["effectiveQuotas"] = {"resourceGroups": []}
     findings = answer(objects, "Job/research/train").findings
-    clause = f"{kind} {name} has status.effectiveQuotas set, which ganger does not model"
-    assert any(clause in each.clauses for each in findings) == shares_quota
+    field = f"{kind} {name} has status.effectiveQuotas"
+    assert any(field in each.summary for each in findings) == shares_quota
     assert ("nominalQuota" in repr(findings)) != shares_quota
 
 
@@ -233,7 +235,7 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     told = answer([*objects, batch_job("user"), user], f"Job/{namespace}/train")
     main = told.findings[0]
     assert main.code == "queue.topology"
-    assert "Workload first is ahead of it" in told.would_help[0].change
+    assert re.search("Workload first.* ahead of it", told.would_help[0].change)
     assert "nvidia.com/gpu is used by Job team/user (1)" in main.text
     assert "the best rack" in main.summary
 

@@ -1,6 +1,7 @@
 """An answer about a job in Kueue claims only what is known, and says it once."""
 
 import copy
+import re
 
 import pytest
 
@@ -57,7 +58,7 @@ def test_a_job_beyond_its_time_limit_needs_a_higher_limit(conditions, status, ca
 def test_a_deactivation_by_a_user_is_named_and_room_is_not_blamed(reason, is_by_user):
     text = answer(deactivated(reason), FIT).findings[0].text
     assert ("a user" in text) == is_by_user
-    assert "room" not in text
+    assert not re.search("quota|capacity|free", text)
 
 
 def test_a_story_calls_a_deactivation_by_a_user_no_eviction(capsys, monkeypatch):
@@ -84,7 +85,7 @@ def test_a_rack_that_is_too_small_and_its_label_are_said_once(capsys, monkeypatc
     text = Ganger(capsys, monkeypatch)("why", "job/run-2", "-n", "frontier", "-f", NIGHT).out
     assert "Also" not in text
     assert "label node b200-2 rack=r1" in text
-    assert "give b200-2 the label" not in text
+    assert "add the label" not in text
 
 
 @pytest.mark.parametrize(("reason", "is_quoted"), [("Pending", False), ("Invented", True)])
@@ -105,6 +106,6 @@ def test_the_condition_of_a_workload_replaces_its_earlier_refusals(reason, is_qu
 
 
 def test_a_gpu_job_in_a_queue_without_gpu_nodes_is_sent_to_another_queue(capsys, monkeypatch):
-    text = Ganger(capsys, monkeypatch)("why", "job/wantgpu", "-n", "students", "-f", NIGHT).out
-    assert "submit it to a queue that covers nvidia.com/gpu" in text
+    text = Ganger(capsys, monkeypatch)("why", "job/wantgpu", "-n", "students", "-f", NIGHT).unwrapped
+    assert "a LocalQueue that covers nvidia.com/gpu" in text
     assert "not enough" not in text
