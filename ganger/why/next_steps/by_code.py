@@ -39,7 +39,7 @@ STEPS: Final[Mapping[str, str]] = {
         "check the readiness probes and the logs of its Pods, to find out why they are not ready"
     ),
     Code.CONTROLLER_NOT_RESUMED: _READ_LOG,
-    Code.QUEUE_ADMISSION_CHECK: "check that the AdmissionCheck's controller is running (its log may say more)",
+    Code.QUEUE_ADMISSION_CHECK: "check that the AdmissionCheck's controller is running (its log may help)",
     Code.QUEUE_FINISHED: "submit the job again, if it is still needed",
     Code.QUEUE_HAS_QUOTA: _READ_LOG,
     Code.QUEUE_NO_FLAVOR: "give the Pods a selector and tolerations that suit a flavor, or use another queue",
