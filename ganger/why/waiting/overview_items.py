@@ -11,7 +11,9 @@ from ganger.interpreting.describing.figures import LogMoment, ObjectRef
 from ganger.interpreting.findings.finding import Outlook
 from ganger.interpreting.findings.shown import JobCounts, ShownFinding
 
-UNTESTED_NEXT_RUNS: Final = "To test the next run of a CronJob, ask `ganger why cronjob/NAME`."
+UNTESTED_NEXT_RUNS: Final = (
+    "ganger did not test the next runs of CronJobs. To test one, ask `ganger why cronjob/NAME`."
+)
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -180,7 +180,8 @@ def has_reason(refusal: str) -> bool:
 
 
 def unknown_reason_obstacle(autoscaler: str) -> ScaleUpObstacle:
-    return ScaleUpObstacle("it gives its reason in its message", f"remove the cause that {autoscaler} names")
+    why = "the autoscaler reported a reason that ganger does not recognize"
+    return ScaleUpObstacle(why, f"remove the cause that {autoscaler} names")
 
 
 def taint_keys_in(message: str) -> list[str]:
