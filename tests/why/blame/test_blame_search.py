@@ -200,7 +200,7 @@ def with_amount(manifest, resource, amount):
 def test_node_that_joined_with_a_taint_is_no_replacement(ask):
     answer = ask(*POOL, node("n3", NOON, taint="demo"), deleted(node("n2")))
     assert blamed(answer) == ["node n2 was deleted"]
-    assert answer.changes[0].summary.endswith("; its replacement has the taint demo:NoSchedule")
+    assert answer.changes[0].summary.endswith("its replacement has the taint demo:NoSchedule")
 
 
 def test_replacement_that_was_tainted_later_is_blamed_itself(ask):

@@ -171,7 +171,7 @@ HARMS = {
         [bound_volume(), bound_claim()],
         [marked(bound_claim())],
         "PersistentVolumeClaim data was marked for deletion",
-        "save the data of PersistentVolumeClaim data before its deletion ends, and then restore it",
+        "save the data of PersistentVolumeClaim data before its deletion",
     ),
     "a claim that was Terminating": (
         [bound_volume(), bound_claim()],
@@ -195,7 +195,7 @@ HARMS = {
         [storage_class("fast"), new_claim("fast")],
         [gone(storage_class("fast")), with_metadata(local_class(), name="fast")],
         "StorageClass fast changed provisioner from ebs.csi.aws.com to kubernetes.io/no-provisioner",
-        "for which it must be deleted and created again",
+        "deleting it and creating it again",
     ),
     "a driver's limit": (
         [limit("a1", 8), bound_volume(), bound_claim()],

@@ -50,7 +50,7 @@ def changed_lines(record):
     lasting = (render_operation(each, Audience()) for each in operations(record) if not each.taken_back)
     listed = {(each.position, each.summary) for each in lasting}
     for change in answer.changes or ():
-        assert (change.operation.position, change.summary.partition("; in particular")[0]) in listed
+        assert (change.operation.position, change.summary.partition(", and in particular")[0]) in listed
     return change_lines(answer.changes or ())
 
 
@@ -95,7 +95,7 @@ def test_job_hears_of_the_whole_pool_and_of_a_drain_only_with_an_eviction(sqlite
 
     assert line.describe(lambda _: "today") == (
         f"today: 3 nodes with pool=a were {verb} and deleted: n[0-2] "
-        f"(from position {first}; this job needs {first + 2}, {last} undone)"
+        f"(from position {first}; undoing the part at positions {first + 2}, {last} is enough)"
     )
 
 
@@ -105,7 +105,7 @@ def test_blamed_label_is_named_among_many(sqlite_store):
 
     (line,) = changed_lines(record)
 
-    assert line.summary.endswith("changed 1 more field; in particular, node n0 went from team=x to team=y")
+    assert line.summary.endswith("changed 1 more field, and in particular node n0 went from team=x to team=y")
 
 
 def test_rolling_restart_is_one_operation_that_ends_with_the_last_uncordon(sqlite_store):

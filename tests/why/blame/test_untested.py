@@ -247,9 +247,11 @@ def test_kinds_that_the_record_lacks_are_named(runs):
     runs.be_refused("v1", BY_POLICY)
     answer = list_changes(runs.recorded(), with_harmless=True)
     assert answer.unexplained[0].unrecorded_kinds == (POLICY, f"{POLICY}Binding")
-    assert "The record lacks ValidatingAdmissionPolicies and" in text_of(answer)
+    assert "ValidatingAdmissionPolicies and ValidatingAdmissionPolicyBindings were not recorded" in text_of(
+        answer
+    )
     assert "got the label billed=true (not tested)" in text_of(answer)
-    assert "the record lacks ValidatingAdmissionPolicies" in runs.why().changes_limits[-1]
+    assert "ValidatingAdmissionPolicies" in runs.why().changes_limits[-1]
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,7 @@
 """A change is blamed for a wait only if the job runs in a twin cluster without that change."""
 
+import re
+
 import pytest
 
 from ganger.changes.listing import list_changes
@@ -167,4 +169,4 @@ def test_wait_is_listed_after_the_other_harms(sqlite_store):
     *others, last = in_listed_order(listed.operations)
     assert [each.position > last.position for each in others] == [True]
     assert [(each.job, each.harm) for each in last.hurt] == [("Job/team/train", "waits")]
-    assert ", and 1 job waits because of 1 change" in ChangesWording(listed).headline()
+    assert re.search("team/refused .* n6 .* team/train .*wait", ChangesWording(listed).headline())

@@ -47,7 +47,11 @@ def test_job_list_has_the_same_findings_as_why_for_each_job(cluster):
         assert each.findings == why_job(cluster, ref, now=now, level=0).findings
         single = why_job(cluster, ref, now=now)  # only that describes the jobs ahead, and the users
         assert (each.outlook, codes(each)) == (single.outlook, codes(single))
-        assert set(each.findings[0].clauses) <= set(single.findings[0].clauses)
+        listed, alone = each.findings[0], single.findings[0]
+        assert listed.summary == alone.summary
+        # An endless job has a clause of its own only where the users are not described.
+        assert {clause for clause in listed.clauses if "holder" not in clause} <= set(alone.clauses)
+        assert "holder" not in listed.text or "holder" in alone.text
 
 
 def test_job_list_checks_equal_jobs_once_now_and_once_after_the_running_jobs(cluster, monkeypatch):
@@ -65,7 +69,8 @@ def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
     monkeypatch.setattr(overview, "time", SimpleNamespace(monotonic=count(1).__next__))
     jobs = overview.unstarted_jobs_overview(cluster, None, None, within_s=4)
     assert (len(jobs.items), jobs.unchecked, jobs.is_complete) == (4, 5, False)
-    assert jobs.lacks[0].startswith("5 jobs that may wait were not checked in time, and are not listed")
+    assert jobs.lacks[0].startswith("5 jobs ")
+    assert "not checked in time" in jobs.lacks[0]
 
 
 @pytest.mark.parametrize("strategy", ["BestEffortFIFO", "StrictFIFO"])

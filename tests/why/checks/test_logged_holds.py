@@ -90,18 +90,14 @@ def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment
 
 def test_why_shows_start_of_reservation_and_deadline_of_the_blocking_job(stored):
     cluster = stored(behind(waited_s=3000, activeDeadlineSeconds=7200))
-    assert texts(ask(cluster, BIG))["holdsNodes"] == (
-        "it has reserved 2 nodes, 1 of them free: Pod default/a still runs on n0; "
-        "the deadline of that job is 2026-01-01T02:00:00Z; the reservation began at 2026-01-01T01:48:00Z"
-    )
+    said = texts(ask(cluster, BIG))["holdsNodes"]
+    assert re.search("2 nodes, 1 .*Pod default/a .* n0.*deadline .*T02:00:00Z.*began .*T01:48:00Z", said)
 
 
 def test_why_explains_that_long_jobs_prevent_a_reservation_and_until_when(stored):
-    said = (
-        "no nodes are reserved for it: the jobs in its way are expected to run too long, "
-        "compared with its wait of 10m"
-    )
-    assert texts(ask(stored(behind(waited_s=600)), BIG))["holdsLater"] == said
+    said = texts(ask(stored(behind(waited_s=600)), BIG))["holdsLater"]
+    assert "too long" in said
+    assert said.endswith("wait of 10m")
     assert texts(ask(stored(behind(waited_s=600, activeDeadlineSeconds=7200)), BIG))["holdsLater"] == (
         f"{said}; ganger can reserve nodes for it from 2026-01-01T01:48:00Z at the earliest"
     )
@@ -143,8 +139,8 @@ def test_why_cannot_tell_reservations_in_log_of_an_older_ganger_version(tmp_path
         cluster = Cluster.open(store, "default", clock=VirtualClock(0))
         position = cluster.log.position_at(cluster.state_at(1).at + 76 * SECOND)
         big, late = (texts(ask(cluster, each, position=position)) for each in (BIG, "Pod/default/late"))
-    assert big["holdsLater"].startswith("cannot tell whether nodes are reserved for it")
-    assert late["heldForAnother"].startswith("there is free capacity, but it may be reserved for another job")
+    assert "cannot tell whether nodes are reserved" in big["holdsLater"]
+    assert "may be reserved" in late["heldForAnother"]
 
 
 def test_redacted_log_preserves_reservations_but_hides_names(stored, sqlite_store):

@@ -44,8 +44,8 @@ def test_a_member_on_a_deleted_node_counts_as_one_lost_member(sqlite_store):
     staged.world.server.remove("Node", "n1")
     staged.world.settle()
     told = why_job(staged.world.cluster, Ref.parse("Job/red/train"))
-    (kept,) = (each.text for each in told.findings if each.code == "scheduling.roomKept")
-    assert "for a lost member on n2" in kept
+    (kept,) = (each.summary for each in told.findings if each.code == "scheduling.roomKept")
+    assert "on n2 is reserved for a lost member" in kept
 
 
 @pytest.mark.parametrize(

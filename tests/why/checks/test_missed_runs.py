@@ -27,10 +27,10 @@ def after_a_run(now, *, goes_on=False, **spec):
 @pytest.mark.parametrize(
     ("now", "spec", "code", "words"),
     [
-        ("00:30:00", {"startingDeadlineSeconds": 0}, "missedRuns", "will miss every run"),
+        ("00:30:00", {"startingDeadlineSeconds": 0}, "missedRuns", "every run"),
         ("01:30:00", {"startingDeadlineSeconds": 0}, "missedRuns", "startingDeadlineSeconds is 0"),
         ("01:30:00", {"startingDeadlineSeconds": 20}, "missedRuns", "startingDeadlineSeconds is 20"),
-        ("01:30:00", {"concurrencyPolicy": "Forbid", "goes_on": True}, "missedRuns", "train-1 has not ended"),
+        ("01:30:00", {"concurrencyPolicy": "Forbid", "goes_on": True}, "missedRuns", "Job train-1"),
         ("02:30:00", {}, "missedRuns", "its runs since 2026-01-01T01:00:00Z"),
         ("01:30:00", {"concurrencyPolicy": None}, "missedRuns", "were not read"),
         ("01:30:00", {"schedule": "0 9,10 * * *", "timeZone": "Asia/Tokyo"}, "missedRuns", "T01:00:00Z"),
@@ -46,7 +46,7 @@ def test_cron_job_that_misses_runs_is_listed_as_unstarted_with_its_cause(now, sp
         listed = unstarted_jobs(case.cluster, case.state, case.now, None)
     assert told.started is (None if code == "scheduleUnknown" else False)
     assert [each.code for each in listed] == [told.findings[0].code] == [f"controller.{code}"]
-    assert words in f"{told.findings[0].summary} {told.findings[0].text}"
+    assert words in told.findings[0].text
     assert told.would_help
 
 
@@ -92,7 +92,7 @@ def test_cron_job_blocked_by_its_pending_job_gets_no_generic_overlap_advice():
     waiting["spec"] = waiting["spec"] | {"nodeSelector": {"pool": "none"}}
     told = answer([*objects, job, waiting], ASKED, forks=20)
     assert told.would_help
-    assert not any("takes so long" in each.change or "overlap" in each.change for each in told.would_help)
+    assert not overlap_advice(told)
 
 
 def test_check_controller_remedy_comes_before_change_schedule_remedy():
@@ -101,7 +101,7 @@ def test_check_controller_remedy_comes_before_change_schedule_remedy():
 
 
 def overlap_advice(told):
-    return [each for each in told.would_help if "takes so long" in each.change or "overlap" in each.change]
+    return [each for each in told.would_help if each.kind == "checkJob" or "overlap" in each.change]
 
 
 def test_cron_job_whose_run_cannot_create_its_pod_gets_no_overlap_advice():

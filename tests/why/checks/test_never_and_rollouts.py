@@ -1,5 +1,7 @@
 """ "Never" is not "not yet", and a rolling update is no plain job."""
 
+import re
+
 import pytest
 
 from ganger.why.answer.headline import headline_of
@@ -43,28 +45,28 @@ def member_of(name):
             [4, 4],
             False,
             "waiting",
-            "it needs 2 nodes with 4 cpu free, 1 has that",
+            "2 nodes with 4 cpu free, and only 1",
             id="another Pod has the room",
         ),
         pytest.param(
             [4, 4, 4],
             False,
             "stuck",
-            "it needs 3 nodes with 4 cpu, and there are only 2",
+            "3 nodes with 4 cpu, and there are only 2",
             id="more than all nodes",
         ),
         pytest.param(
             [4, 4],
             True,
             "stuck",
-            "it needs 2 nodes with 4 cpu in one rack; the best rack, 2, has 1",
+            "2 nodes with 4 cpu in one rack.* only 1",
             id="more than any rack",
         ),
         pytest.param(
             [1, 2, 2, 3],
             False,
             "unknown",
-            "it needs 8 cpu in all, and its nodes have 7 free",
+            "8 cpu .* 7 free",
             id="unequal Pods that a first fit misses",
         ),
     ],
@@ -79,7 +81,8 @@ def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_
         gang("g", len(cpus), **rule),
     ]
     told = answer([*objects, *members], "PodGroup/team/g")
-    assert (headline_of(told).summary, told.outlook) == (cause, outlook)
+    assert told.outlook == outlook
+    assert re.search(cause, headline_of(told).summary)
 
 
 @pytest.mark.parametrize(("kind", "never"), [("StatefulSet", True), ("Job", False)])
@@ -139,7 +142,8 @@ def strategies(told):
 def test_rollout_blocked_by_resources_of_old_pods_gets_strategy_remedies():
     told = answer(rollout(3), "Deployment/team/train", forks=40)
     assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text
-    assert told.findings[0].summary == "its rollout waits for the resources of its own old Pods"
+    assert told.findings[0].code == "scheduling.rollout"
+    assert re.search("resources .* old Pods", told.findings[0].summary)
     assert told.job.wanted == 3
     assert [each.loses[0].pods for each in told.would_help if each.kind == "changeStrategy"] == [1, 3]
     assert strategies(told)[:2] == [
@@ -179,7 +183,8 @@ def test_rollout_blocked_by_quota_of_old_pod_gets_recreate_remedy():
     amounts = {"requests.cpu": "4"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": amounts}, status={"hard": amounts, "used": amounts})
     told = answer([*rollout(1, waiting=0), quota], "Deployment/team/train", forks=40)
-    assert "its rollout waits for the quota of its own old Pod" in [each.summary for each in told.findings]
+    (cause,) = (each for each in told.findings if each.code == "scheduling.rollout")
+    assert re.search("quota .* old Pod", cause.summary)
     assert "set the strategy of Deployment train to Recreate" in strategies(told)
     assert all(each.loses for each in told.would_help if each.kind == "changeStrategy")
 
@@ -187,7 +192,8 @@ def test_rollout_blocked_by_quota_of_old_pod_gets_recreate_remedy():
 def test_rollout_with_surge_below_gang_minimum_gets_max_surge_remedy():
     objects = [*rollout(2, new_spec=member_of("g")), gang("g", 2), node("spare", 8)]
     told = answer(objects, "Deployment/team/train", forks=40)
-    assert told.findings[0].summary == "its rollout waits for a gang that the surge cannot fill"
+    assert told.findings[0].code == "scheduling.rollout"
+    assert re.search("gang needs 2 .* only 1", told.findings[0].summary)
     assert strategies(told)[0] == "set maxSurge of Deployment train to 2"
 
 

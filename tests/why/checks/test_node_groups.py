@@ -23,7 +23,7 @@ def why(tmp_path, capsys, monkeypatch):
         file = tmp_path / "cluster.json"
         file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
         out = Ganger(capsys, monkeypatch)("why", "job/train", "-n", "team-ml", "-f", str(file)).out
-        return re.sub(r"\n {15,}", " ", out)
+        return re.sub(r"\n {4,}", " ", out)
 
     return run
 
@@ -82,28 +82,28 @@ def test_either_the_status_or_the_refusal_shows_a_failed_scale_up(why, name, wit
             "three-of-four",
             f"1 {FULL}, 1 {BACKOFF}",
             [],
-            "failed or timed out; or a node group is at its maximum",
+            "failed or timed out\n(.*\n)*.*a node group is at its maximum",
             id="alternatives",
         ),
         pytest.param(
             "three-of-four",
             f"1 {FULL}, 1 {BACKOFF}",
             [group("system", 1, 1, 1), group("gpu", 3, 3, 8, "Backoff")],
-            "no node: the last scale-up of node group gpu failed\n",
+            "because the last scale-up of node group gpu failed\n",
             id="the status decides",
         ),
         pytest.param(
             "three-of-four",
             f"1 {FULL}, 1 {BACKOFF}",
             [group("system", 1, 1, 3, "Backoff"), group("gpu", 3, 3, 3)],
-            "no node: node group gpu is at its maximum size of 3\n",
+            "because node group gpu is at its maximum size of 3\n",
             id="backoff of another group",
         ),
         pytest.param(
             "stockout",
             f"1 {FULL}, 1 {BACKOFF}",
             [group("a", 1, 1, 1), group("b", 0, 0, 8, "Backoff")],
-            "no node: the last scale-up of node group b failed\n",
+            "because the last scale-up of node group b failed\n",
             id="names that match no node",
         ),
         pytest.param(
@@ -125,7 +125,7 @@ def test_either_the_status_or_the_refusal_shows_a_failed_scale_up(why, name, wit
             "three-of-four",
             f"3 Insufficient cpu, 3 Insufficient nvidia.com/gpu, 1 {FULL}",
             [],
-            "no node: a node group is at its maximum",
+            "because a node group is at its maximum",
             id="a system group in each zone",
         ),
     ],
@@ -189,7 +189,7 @@ def test_full_system_group_is_set_aside_under_the_names_of_each_cloud(why, group
         node["name"] = f"{node_name.format(pool)}{index}"
     system = group(group_name.format("system"), 1, 1, 1)
     answer = why([*objects, status(system, group(group_name.format("gpu"), 3, 3, 8, "Backoff"))])
-    assert re.search(r"no node: the last scale-up of node group \S+gpu\S+ failed", answer)
+    assert re.search(r"because the last scale-up of node group \S+gpu\S+ failed", answer)
     assert "maximum" not in answer
 
 
@@ -211,7 +211,7 @@ def test_groups_with_the_same_fault_are_named_together(why):
     objects = with_refusal(objects_of("stockout", "ConfigMap"), f"1 {FULL}, 3 {BACKOFF}")
     zones = [group(f"gpu-{zone}", 0, 0, 8, "Backoff") for zone in "abc"]
     answer = why([*objects, status(group("system", 1, 1, 1), *zones)])
-    assert "no node: the last scale-up of each of the node groups gpu-a, gpu-b, gpu-c failed\n" in answer
+    assert "because the last scale-up of each of the node groups gpu-a, gpu-b, gpu-c failed\n" in answer
     assert answer.count("quota and capacity") == 1
 
 
@@ -295,7 +295,7 @@ def test_nodes_outside_all_groups_can_be_added_by_hand(why, reasons, added, caus
     answer = why(three_of_four(reasons, *added))
     assert cause in answer
     assert "node like" in answer
-    assert "gives its reason" not in answer
+    assert not re.search("only its message|does not recognize", answer)
 
 
 @pytest.mark.slow(one_in=2)
@@ -386,8 +386,8 @@ def test_nodes_for_some_pods_do_not_hide_that_a_fixed_pool_is_too_small(why):
 def test_fixed_pool_with_another_driver_is_no_wrong_selector(why):
     reasons = "1 node(s) didn't match Pod's node affinity/selector"
     answer = why(three_of_four_with_selector({"pool": "gpu", "driver": "550"}, reasons, status(SYSTEM)))
-    assert "no node with pool=gpu has driver=550 (3 nodes have 570)" in answer
-    assert "no node with driver=550 has pool=gpu (1 node has system)" in answer
+    assert "no node with pool=gpu has the label driver=550 (3 nodes have 570)" in answer
+    assert "no node with driver=550 has the label pool=gpu (1 node has system)" in answer
     assert "autoscaler" not in answer.lower()
 
 
@@ -420,5 +420,5 @@ def test_nodes_outside_all_node_pools_can_be_added_by_hand(why, labels):
             each["message"] = "Failed to schedule pod, incompatible requirements"
             each |= {"source": {"component": "karpenter"}, "reportingComponent": "karpenter"}
     answer = why(objects)
-    assert ("Karpenter adds no node" in answer) == bool(labels)
+    assert ("cannot start: Karpenter" in answer) == bool(labels)
     assert ("node like" in answer) == (not labels)

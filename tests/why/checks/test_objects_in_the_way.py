@@ -81,7 +81,7 @@ def installed(name, *states, replicas=None):
     ("states", "cause", "remedy"),
     [
         pytest.param([crashes], "OOMKilled", "raise the memory limit", id="crashes"),
-        pytest.param([fits_nowhere], "900 cpu", "find out what stops", id="unschedulable"),
+        pytest.param([fits_nowhere], "900 cpu", "find out why Pod x9-system/", id="unschedulable"),
         pytest.param([], "scaled to zero", "scale up", id="scaled to zero"),
     ],
 )
@@ -189,7 +189,8 @@ def test_a_controller_that_waits_for_itself_is_examined_once():
 def test_a_tenant_learns_only_that_the_controller_is_down():
     with case_of([*full_kueue_queue(), *installed(KUEUE, crashes)], FIT) as case:
         told = why_job(case.cluster, case.ref, sees=Audience.for_tenant("team").sees)
-    assert told.findings[0].summary == "Kueue's controller does not run"
+    assert told.findings[0].code == DOWN
+    assert "Kueue's controller" in told.findings[0].summary
     assert not any(word in msgspec.json.encode(told) for word in (b"x9-system", b"OOM", b"memory limit"))
 
 
@@ -205,7 +206,7 @@ def test_whatif_starts_no_job_while_its_controller_is_down(cluster, name, tmp_pa
     ganger = Ganger(capsys, monkeypatch)
     code, out, _ = ganger("whatif", "--from", str(dump), "-f", str(manifest), "--require-start")
     assert code != 0, out
-    assert "does not run" in " ".join(out.split()), out
+    assert re.search("would not start: .* is not running", out), out
 
 
 def saved_binder_case(name):
@@ -217,7 +218,7 @@ def saved_binder_case(name):
     [
         (lacks_image, "cannot be pulled"),
         (fits_nowhere, "900 cpu"),
-        (is_rejected, "UnexpectedAdmissionError"),
+        (is_rejected, "could not provide the requested devices"),
         (crashes, "OOMKilled"),
     ],
 )

@@ -1,5 +1,7 @@
 """The special causes of scheduling, and the stages binding and startup."""
 
+import re
+
 import pytest
 
 from ganger.domain.kube.phrase import Audience, Ref
@@ -148,15 +150,15 @@ def ask(tmp_path):
 @pytest.mark.parametrize(
     ("status", "events", "code", "words"),
     [
-        (REJECTED, [], "rejected", "OutOfcpu: the node had too little cpu"),
-        (waiting("ImagePullBackOff"), [], "imagePull", "image app:1 of container main"),
+        (REJECTED, [], "rejected", "too little cpu"),
+        (waiting("ImagePullBackOff"), [], "imagePull", "image app:1"),
         (
             waiting("ImagePullBackOff"),
             [event("Failed", 'Failed to pull image "app:1": 401 Unauthorized')],
             "imagePull",
-            "refuses access",
+            "denies access",
         ),
-        (waiting("InvalidImageName"), [], "invalidImageName", "not a valid name"),
+        (waiting("InvalidImageName"), [], "invalidImageName", "app:1 is not a valid"),
         (waiting("ErrImageNeverPull"), [], "imageNeverPulled", "is Never"),
         (
             waiting("CreateContainerConfigError", 'secret "token" not found'),
@@ -193,13 +195,13 @@ def ask(tmp_path):
         (CREATING, [], "creating", "waits: "),
         (CREATING, [NO_MOUNT, event("Pulling", "Pulling image", second=2)], "pulling", "waits: "),
         (CREATING, [NO_ATTACH, event("SuccessfulAttachVolume", "done", second=2)], "creating", "waits: "),
-        (crashing("20:00:00", "20:00:05"), [], "crashed", "exit code 1"),
+        (crashing("20:00:00", "20:00:05"), [], "crashed", "code 1"),
         (waiting("WordsOfTomorrow"), [], "runtimeFailed", "WordsOfTomorrow"),
         (crashing(reason="StartError"), [], "runtimeFailed", "StartError"),
-        (crashing(), [], "crashed", "exit code 1"),
+        (crashing(), [], "crashed", "code 1"),
         (crashing(reason="OOMKilled"), [], "crashed", "OOMKilled"),
         (crashing(ended="12:00:00", **IN_INIT), [], "initFailed", "init container prepare"),
-        (on_node({"running": {}}, **IN_INIT), [], "initRunning", "waits: its Pod cannot start before"),
+        (on_node({"running": {}}, **IN_INIT), [], "initRunning", "waits: init container prepare"),
         ({**CREATING, "on": "n2"}, [node("n2", ready="Unknown")], "nodeNotReady", "node n2"),
         ({**CREATING, "on": "n2"}, [], "nodeGone", "node n2"),
     ],
@@ -230,7 +232,7 @@ NO_DRIVER = "nvidia-container-cli: initialization error: nvml error: driver not 
                 {"terminated": {"exitCode": 128, "reason": "StartError", "message": NO_DRIVER}}, "Failed"
             ),
             None,
-            "the node cannot give it its devices",
+            "cannot provide the devices",
         ),
     ],
 )
@@ -271,7 +273,7 @@ def test_failing_member_is_reported_only_if_gang_is_below_its_minimum(ask, minim
 
 def test_pods_with_the_same_fault_are_counted_in_one_finding(ask):
     found = ask([node(gpus=16), *job(RUNNING, waiting("ErrImagePull"), waiting("ImagePullBackOff"))])
-    assert "2 of its 3 Pods cannot get an image" in found["startup.imagePull"]
+    assert "2 of its 3 Pods" in found["startup.imagePull"]
 
 
 def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
@@ -287,7 +289,7 @@ def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
         ([node(gpus=3, capacity=8)], GPU, "devicesUnhealthy", "5 of 8"),
         ([labelled(node(gpus=0), f"{GPU}.present")], GPU, "devicePluginGone", "capacity is 0 on n1"),
         ([node(gpus=0)], GPU, "resourceAbsent", "no label there indicates such devices"),
-        ([node()], "nvidia.com/gpus", "resourceMisspelt", f"have is {GPU}"),
+        ([node()], "nvidia.com/gpus", "resourceMisspelt", f"did you mean {GPU}?"),
         ([node()], "amd.com/gpu", "resourceAbsent", "amd.com/gpu"),
     ],
 )
@@ -324,9 +326,9 @@ def test_crashing_gpu_driver_pod_is_named_when_node_offers_no_gpus(ask, without)
     waits = daemon("nvidia-container-toolkit", on_node({"running": {}}, **IN_INIT))
     others = [daemon(name, crashing()) for name in ("csi-driver", "nvidia-dcgm-exporter")]
     objects = [without, waits, *others, *job(REFUSED)]
-    assert "seems to be its driver" not in " ".join(ask(objects).values())
+    assert "driver or device plugin" not in " ".join(ask(objects).values())
     found = ask([*objects, daemon("nvidia-driver", crashing())])
-    assert "Pod nvidia-driver-x on n1 fails" in " ".join(found.values())
+    assert re.search("Pod nvidia-driver-x.* driver or device plugin of n1", " ".join(found.values()))
 
 
 def test_a_driver_is_not_blamed_for_a_misspelt_resource(ask):
@@ -362,7 +364,7 @@ def test_scheduler_that_bound_no_pod_since_the_job_came_is_reported_missing(ask)
     earlier[1]["metadata"]["creationTimestamp"] = "2025-12-01T10:00:00Z"
     objects = [node(), *earlier, *job(UNTRIED, spec=spec)]
     assert "scheduling.noScheduler" not in ask(objects)
-    assert "no Pod since this job came" in ask(objects, after=3600)["scheduling.noScheduler"]
+    assert "since this job was created" in ask(objects, after=3600)["scheduling.noScheduler"]
 
 
 def test_two_half_started_jobs_give_deadlock_finding_that_remedy_clears(ask):
@@ -408,7 +410,7 @@ AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits 
         (
             [event("NotTriggerScaleUp", "new words", "cluster-autoscaler")],
             "noScaleUp",
-            "gives its reason in its message",
+            "a reason that ganger does not recognize",
         ),
         (
             [event("FailedScheduling", "Failed to schedule pod, ", "karpenter")],

@@ -1,6 +1,7 @@
 """Findings about the operator of a job without a status, and the operator settings that are recorded."""
 
 import json
+import re
 
 import msgspec
 import pytest
@@ -65,32 +66,36 @@ def test_every_custom_kind_with_a_reader_has_an_operator():
 def test_job_without_status_reports_operator_state_and_command(job, name):
     for objects, words, command in [
         (installed("ingress-controller"), "be installed", "get deployments"),
-        (installed(name), "this kind, runs", f"logs {name}-1 --all-containers -n ops"),
+        (
+            installed(name),
+            f"{name}-1, which is named like its operator, is running",
+            f"logs {name}-1 --all-containers -n ops",
+        ),
         ([deployment(name, replicas=0)], "scaled to zero", f"scale deployment {name}"),
-        ([deployment(name)], "this kind, has no Pod", f"describe deployment {name}"),
+        ([deployment(name)], "has no Pod", f"describe deployment {name}"),
     ]:
         told = answer([*CLUSTER, job, *objects], subject(job))
-        assert "has no status" in told.findings[0].text
+        assert re.search("has no status|has given it a status", told.findings[0].text)
         assert words in told.findings[0].text
         assert command in told.would_help[0].commands[0]
 
 
 def test_an_operator_is_not_called_absent_if_one_namespace_was_read():
     told = answer([NODE, running("web", "team"), TORCH], subject(TORCH))
-    assert "cannot tell whether its operator runs" in told.findings[0].text
+    assert "cannot tell whether its operator is running" in told.findings[0].text
 
 
 def test_an_operator_is_not_called_absent_if_names_are_redacted():
     job = TORCH | {"metadata": TORCH["metadata"] | {"name": "x12-x7"}}
     told = answer([*CLUSTER, job, *installed("x3-x4")], subject(job))
-    assert "cannot tell whether its operator runs" in told.findings[0].text
+    assert "cannot tell whether its operator is running" in told.findings[0].text
 
 
 def test_missing_operator_is_reported_after_exceeded_quota():
     quota = thing("ResourceQuota", "q", spec={"hard": {"pods": "0"}}, status={"hard": {"pods": "0"}})
     first, second, *_ = answer([*CLUSTER, TORCH, quota], subject(TORCH)).findings
     assert first.code == "creation.quotaExceeded"
-    assert "seems not to be installed" in second.text
+    assert "training-operator does not seem to be installed" in second.summary
 
 
 def test_the_operator_for_the_namespace_of_the_job_is_chosen():

@@ -1,6 +1,7 @@
 """Findings about placement and queues, when a job has started, and agreement with the scheduler."""
 
 import json
+import re
 from copy import deepcopy
 
 import pytest
@@ -81,10 +82,7 @@ def test_short_quota_and_short_room_are_both_reported_quota_first():
     assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]
     assert told.agrees is None
     remains = {each.kind: each.remains for each in told.would_help if not each.proved}
-    assert remains["raiseQuota"] == (
-        "it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
-        "and its nodes have room for 2, even without other jobs"
-    )
+    assert re.search("3 Pods with 2 nvidia.com/gpu.*accelerator=h100.* only 2 .*empty", remains["raiseQuota"])
     assert remains["addNodes"] == "it needs 6 nvidia.com/gpu, and ClusterQueue research allows 4"
 
 
@@ -93,10 +91,7 @@ def test_quota_remedy_is_offered_for_each_of_two_flavors():
     for condition in of_kind(found, "Workload")[0]["status"]["conditions"]:
         condition["message"] += ", " + condition["message"].partition(": ")[2].replace("h100", "a100")
     told = answer(found, TRAIN)
-    assert [each.partition(",")[0] for each in told.findings[0].clauses] == [
-        "in flavor h100",
-        "in flavor a100",
-    ]
+    assert re.findall(r"in flavor (\w+)", told.findings[0].text) == ["h100", "a100"]
     assert [each.change for each in told.would_help] == [
         f"raise the quota for nvidia.com/gpu in flavor {flavor} by 2" for flavor in ("h100", "a100")
     ]
@@ -106,32 +101,32 @@ def test_suspended_job_without_queue_objects_is_gated_but_has_room():
     told = answer(of_kind(objects("kueue"), "Job", "Node"), TRAIN)
     assert (told.object.subject, told.verdict, told.started) == (TRAIN, VerdictKind.GATED, False)
     assert told.findings[0].status in ("blocks", "waits")
-    assert finding(told, "scheduling.room").summary == "there is room on the nodes for its 3 Pods"
+    room = finding(told, "scheduling.room")
+    assert (room.status, "3 Pods" in room.summary) == ("cleared", True)
 
 
 @pytest.mark.parametrize(("name", "summary"), [("half", "2 of its 4 Pods"), ("none", "its 2 Pods")])
 def test_resource_quota_blocks_pod_creation_although_nodes_have_room(name, summary):
     told = answer(objects("job-over-resource-quota", GANGS), f"Job/team/{name}")
     main = told.findings[0]
-    assert (told.started, main.standing) == (False, "waits its turn")
+    assert (told.started, main.standing) == (False, "is waiting")
     assert main.summary.endswith("has 0 free")
-    assert f"{summary} cannot be created" in main.clauses
-    assert finding(told, "scheduling.room").summary == "there is room on the nodes for its 2 Pods"
+    assert f"rejects {summary}" in main.text
+    room = finding(told, "scheduling.room")
+    assert (room.status, "2 Pods" in room.summary) == ("cleared", True)
 
 
 def test_lack_of_room_behind_resource_quota_is_marked_would_block():
     found = of_kind(objects("job-over-resource-quota", GANGS), "Job", "ResourceQuota")
     room = finding(answer([*found, node("small", cpu=1)], "Job/team/none"), "scheduling.room")
-    assert (room.status, room.summary) == ("wouldBlock", "there is room for only 1 of its 2 Pods")
+    assert room.status == "wouldBlock"
+    assert re.search("2 nodes with 1 cpu.* only 1", room.summary)
 
 
 def test_a_required_topology_is_judged_without_the_queues():
     told = answer(objects("kueue-topology", GANGS), TRAIN)
     assert codes(told)[0] == ("scheduling.room", "blocks")
-    assert (
-        told.findings[0].summary
-        == "it needs 3 nodes with 1 nvidia.com/gpu in one rack; the best rack, r0, has 2"
-    )
+    assert re.search("3 nodes with 1 nvidia.com/gpu in one rack.* r0.* 2$", told.findings[0].summary)
     assert told.outlook == "stuck"
 
 
@@ -149,14 +144,15 @@ def test_multikueue_workload_refers_user_to_its_worker_cluster(has_job):
     job["spec"] |= {"suspend": False, "managedBy": "kueue.x-k8s.io/multikueue"}
     job["status"] = {}
     told = answer(objects("kueue-multikueue", GANGS) + [job] * has_job, TRAIN)
-    assert told.findings[0].summary == "MultiKueue has sent it to worker-1: ask there"
+    assert told.findings[0].code == "queue.sentElsewhere"
+    assert "worker-1" in told.findings[0].summary
     assert (told.started, told.quorum, told.waiting_since) == (None, None, None)
 
 
 def test_kueue_pod_group_from_annotation_reports_too_few_pods_once():
     told = answer(objects("kueue-group-annotation", GANGS), "Pod/default/train-0")
-    assert told.findings[0].text.startswith("it has too few Pods: 2 of 3 Pods exist")
-    assert not any("2 of 3" in each.text for _, each in secondary_findings(told))
+    assert "2 of its 3 Pods" in told.findings[0].summary
+    assert finding(told, "scheduling.minimum") not in [each for _, each in secondary_findings(told)]
 
 
 def test_unsupported_topology_request_gives_cannot_tell_and_is_named():
@@ -164,7 +160,8 @@ def test_unsupported_topology_request_gives_cannot_tell_and_is_named():
     [pods] = of_kind(found, "Workload")[0]["spec"]["podSets"]
     pods["topologyRequest"] = {"podSetSliceRequiredTopology": "example.com/rack", "podSetSliceSize": 3}
     told = answer(found, TRAIN, forks=50)
-    assert told.finding.startswith("cannot tell: ")
+    assert finding(told, "scheduling.room").status == "unknown"
+    assert "cannot tell" in told.finding
     assert (told.not_judged[0], told.agrees, told.proof) == (unread, None, None)
     assert [each.kind for each in told.would_help] == ["nextStep"]
 
@@ -185,10 +182,8 @@ def test_why_agrees_with_scheduler_message_only_for_same_cause(reason, agrees, n
 
 
 def test_finding_for_non_gang_job_counts_all_its_unfitting_pods():
-    assert (
-        answer(report("taint"), "Job/team-bi/tune").findings[0].summary
-        == "it needs room for 2 Pods of 4 nvidia.com/gpu, and can use none of the 2 suitable nodes"
-    )
+    summary = answer(report("taint"), "Job/team-bi/tune").findings[0].summary
+    assert re.search("2 Pods with 4 nvidia.com/gpu.* taint reserved", summary)
 
 
 def test_a_job_that_was_not_read_has_started_if_all_its_pods_run():

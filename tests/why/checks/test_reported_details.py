@@ -64,7 +64,7 @@ def test_the_events_of_a_deleted_pod_explain_the_backoff_limit(name, is_own):
     assert (name in found.text, found.said is not None and found.said.message == PROBE) == (is_own, is_own)
 
 
-@pytest.mark.parametrize(("code", "text"), [(0, "its startup probe failed"), (1, "exit code 1")])
+@pytest.mark.parametrize(("code", "text"), [(0, "its startup probe failed"), (1, "code 1")])
 def test_crashing_sidecar_finding_names_failed_probe_or_exit_code(code, text):
     member = pod("a", job := batch_job(), uid="a")
     member["spec"]["initContainers"] = [{"name": "proxy", "image": "proxy", "restartPolicy": "Always"}]
@@ -80,7 +80,7 @@ def test_crashing_sidecar_finding_names_failed_probe_or_exit_code(code, text):
 def test_kubelet_rejection_finding_names_pod_and_node():
     member = pod("train-x7k2p", job := batch_job(), "Failed")
     member["status"]["reason"] = "TopologyAffinityError"
-    assert "this is Pod train-x7k2p on node n" in main_finding(job, member).text
+    assert "Pod train-x7k2p was on node n" in main_finding(job, member).text
 
 
 @pytest.mark.parametrize(("name", "is_named"), [("kuberay-operator-1", True), ("spark-operator-1", False)])
@@ -103,7 +103,7 @@ def test_namespace_selector_mismatch_names_label_and_proves_remedy():
     for spec in queues:
         spec["namespaceSelector"] = {"matchLabels": {"team": "vision"}}
     told = answer(objects, job, forks=5)
-    assert "wants team=vision" in told.findings[0].text
+    assert "team=vision" in told.findings[0].text
     assert [each.proved for each in told.would_help if "team=vision" in "".join(each.commands)] == [True]
 
 

@@ -27,8 +27,8 @@ def findings_text(told):
 
 CAUSES = {
     "jobset-depends-on-quota": ("JobSet/lab/tune", "it needs 16 nvidia.com/gpu", "from 8 to 16"),
-    "kueue-admission-gated": (FIT, "admission-gated-by: example.com/budget", "has not removed it"),
-    "kueue-gated-head": ("Job/lab/next", "used by Job old (8)", "wait for the end of Job old"),
+    "kueue-admission-gated": (FIT, "admission-gated-by=example.com/budget", "has not removed it"),
+    "kueue-gated-head": ("Job/lab/next", "used by Job old (8)", "wait for Job old"),
     "kueue-elastic-scale-up": ("Job/lab/grow", "it needs 4 more nvidia.com/gpu", "from 12 to 14"),
     "kueue-ray-sidecar": ("RayCluster/lab/serve", "it needs 2.5 cpu", "from 2 to 3 cpu"),
     "kueue-admitted-still-suspended": ("Job/lab/sweep", "Kueue has admitted it", "read the log"),
@@ -38,11 +38,15 @@ CAUSES = {
     "share-used": (
         TRAIN,
         "Queue ads uses 32 nvidia.com/gpu with a share of 16",
-        "wait until running jobs end",
+        "wait for running jobs",
     ),
     "stale-inqueue": (TRAIN, "is Inqueue, and its limit is 38", "delete PodGroup leftover1, if"),
     "stale-inqueue-queue": (TRAIN, "without Pods", "delete PodGroup leftover, if"),
-    "min-above-replicas": (TRAIN, "2 of 4", "lower minMember of PodGroup train from 4 to 2"),
+    "min-above-replicas": (
+        TRAIN,
+        "is 4, but parallelism of Job train is 2",
+        "lower minMember of PodGroup train from 4 to 2",
+    ),
 }
 
 

@@ -51,7 +51,7 @@ def whatif(tmp_path, capsys, monkeypatch):
 def test_min_resources_above_what_is_free_is_the_cause_and_its_removal_is_tested():
     told = answer(saved("min-resources"), "Job/lab/fold", forks=20)
     assert codes(told)[0] == (MIN_RESOURCES, "blocks")
-    assert "asks for 240 GiB memory" in told.findings[0].text
+    assert "240 GiB memory" in told.findings[0].summary
     assert (told.outlook, proved(told)) == ("stuck", ["dropMinResources"])
 
 

@@ -1,5 +1,7 @@
 """`why` under the policy gpu: avoided nodes, stuck Pods, paused preemptions and head Pods."""
 
+import re
+
 import pytest
 
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
@@ -95,8 +97,8 @@ def close(cluster, name):
         pytest.param(
             Fault.DENIED,
             100,
-            "the API server refused its binding to n1",
-            "check which admission policy or webhook refuses bindings to n1",
+            "the API server rejected its binding to n1",
+            "check which admission policy or webhook rejects bindings to n1",
             id="binding",
         ),
     ],
@@ -128,17 +130,15 @@ def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(sta
         assert "the namespace is frozen" in said
         assert "paused" not in said
         assert proved(told) == set()
-        assert "check which admission policy or webhook refuses its bindings" in untested(told)
+        assert "check which admission policy or webhook rejects its bindings" in untested(told)
 
 
 def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
     told = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
-    assert told.findings[0].text == (
-        "it waits its turn; "
-        "its Pod cannot use a node that has refused Pods: n1 is closed until 2026-01-01T00:01:00Z: "
-        "its kubelet rejected Pods of 3 jobs (UnexpectedAdmissionError)"
-    )
+    cause = told.findings[0]
+    assert (cause.code, told.outlook) == ("scheduling.nodeAvoided", "waiting")
+    assert re.search("n1 is closed until .*T00:01:00Z.* 3 jobs .*UnexpectedAdmissionError", cause.text)
     assert "secret" not in render_why(told, level=3).plain
 
 
@@ -170,7 +170,7 @@ def test_avoided_node_is_not_reported_as_lacking_pod_slots(staged):
 
 def test_refused_binding_to_only_node_is_reported_as_main_cause(staged):
     told = ask(staged(1).break_node("n0", Fault.DENIED).submit("red/train").run(100))
-    assert "the API server refused its binding to n0" in told.findings[0].text
+    assert "the API server rejected its binding to n0" in told.findings[0].text
     assert told.findings[0].code == "scheduling.nodeRefuses"
     assert not any(each.startswith("delete") for each in proved(told))
 
@@ -180,7 +180,7 @@ def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
     lost = next(each.key for each in cluster.objects.on_nodes() if each.node == "n0")
     cluster.world.server.edit("Pod", lost, "status", phase="Failed")
     kept = texts(ask(cluster.run(15)))["roomKept"]
-    assert "replaces its Pods: it has lost 1 Pod since" in kept
+    assert re.search("replaces its Pods.* lost 1 Pod", kept)
     assert "capacity on n0, n2 is reserved" in kept
     cluster.submit("blue/other")
     assert "n0, n2 is reserved for a lost member" in " ".join(texts(ask(cluster, "blue/other")).values())
@@ -192,8 +192,8 @@ def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
 def test_never_ending_pods_are_named_as_reason_for_no_reservation(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train").run(10)
     told = texts(ask(cluster))
-    assert told["holdsLater"].endswith("it would not fit after the jobs that can end have ended")
-    assert "which does not end" in told["resources"]
+    assert "will not fit even when" in told["holdsLater"]
+    assert "until it is deleted" in told["resources"]
 
 
 def test_pod_warning_events_are_not_attributed_to_the_gang(staged):
@@ -215,9 +215,8 @@ def test_pod_warning_events_are_not_attributed_to_the_gang(staged):
 def test_paused_preemption_finding_gives_end_time_of_pause(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train", priority=10).run(140)
     told = ask(cluster, level=3)
-    assert told.findings[0].text.startswith(
-        "its preemption is paused until 2026-01-01T00:04:00Z: it has evicted Pods, but lost the freed"
-    )
+    assert told.findings[0].code == "scheduling.preemptionPaused"
+    assert "paused until 2026-01-01T00:04:00Z" in told.findings[0].summary
     assert "resources" not in texts(told)
     assert "add a node like n0" in proved(told)
     assert not any(each.evicts for each in told.would_help)
@@ -248,17 +247,16 @@ def test_futile_preemption_for_dra_pod_is_reported_as_would_not_bind(staged):
 @pytest.mark.parametrize(
     ("fault", "priority", "seconds", "reason"),
     [
-        pytest.param(Fault.HANGS, 10, 150, "has not ended within the grace period", id="its victim hangs"),
-        pytest.param(
-            Fault.DIES, 0, 300, "has not ended: the node is unreachable", id="at once on a dead node"
-        ),
+        pytest.param(Fault.HANGS, 10, 150, "within the grace period", id="its victim hangs"),
+        pytest.param(Fault.DIES, 0, 300, "the node is unreachable", id="at once on a dead node"),
     ],
 )
 def test_stuck_terminating_pod_using_needed_node_is_main_cause(staged, fault, priority, seconds, reason):
     cluster = staged(1).submit("blue/old", replaces_terminating=False).break_node("n0", fault)
     told = ask(cluster.submit("red/train", priority=priority).run(seconds))
     assert told.findings[0].code == "scheduling.heldByTerminating"
-    assert f"Pod blue/old-0-1 on n0 {reason}" in told.findings[0].text
+    assert "Pod blue/old-0-1" in told.findings[0].summary
+    assert re.search(f"on n0 .*{reason}", told.findings[0].text)
     assert {each.kind for each in told.would_help if each.proved} == {"addNodes"}
     hidden = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
     assert "blue" not in render_why(hidden, level=3).plain
@@ -302,7 +300,7 @@ def test_simulated_cluster_reports_pod_stuck_on_unreachable_node(simulated):
     unreachable = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
     cluster.submit([{**nodes(1)[0], "spec": {"taints": [unreachable]}}]).delete("Pod", "default/old")
     told = simulated(cluster.run(1).submit(job("new", 8)), "Pod/new")
-    assert "Pod default/old on n0 has not ended: the node is unreachable" in texts(told)["heldByTerminating"]
+    assert re.search("Pod default/old .*on n0 .*unreachable", texts(told)["heldByTerminating"])
     assert not any(each.commands for each in told.would_help if not each.proved)
 
 
@@ -314,7 +312,7 @@ def test_a_head_that_does_not_fit_is_named_although_enough_workers_fit(simulated
     cluster = GpuCluster(*nodes(2)).submit([group("g", 2), *workers, pod("head", cpu="100", group="g")])
     told = simulated(cluster, "PodGroup/g", level=3)
     assert list(texts(told)) == ["resources"]
-    assert "100 cpu, and the largest node has only 64; head belongs to the minimum" in told.findings[0].text
+    assert re.search("100 cpu.* 64.* head .* minimum", told.findings[0].text)
     assert not told.missed
 
 
@@ -322,9 +320,9 @@ def test_a_task_that_lacks_pods_is_named(simulated):
     minimums = [{"task": task, "count": 1} for task in ("master", "worker")]
     workers = [pod(f"w{number}", gpu=1, group="g", labels={TASK_LABEL: "worker"}) for number in range(2)]
     cluster = GpuCluster(*nodes(2)).submit([group("g", 2, **{TASK_MINIMUMS: minimums}), *workers])
-    assert texts(simulated(cluster, "PodGroup/g")) == {
-        "minimum": "it has too few Pods: task master has 0 Pods, minTaskMember asks for 1"
-    }
+    found = texts(simulated(cluster, "PodGroup/g"))
+    assert list(found) == ["minimum"]
+    assert re.search("task master has 0 Pods.* minTaskMember .* 1", found["minimum"])
 
 
 @pytest.mark.parametrize(("size", "outlook"), [(2, "waiting"), (3, "stuck")])

@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import re
 from copy import deepcopy
 from pathlib import Path
 
@@ -81,10 +82,10 @@ def test_crash_rejection_or_eviction_is_main_cause_until_a_pod_runs(name, headli
     ("name", "words"),
     [
         ("bad-command", "correct the command of the container"),
-        ("bad-command-onfailure", "its command is not in the image"),
+        ("bad-command-onfailure", "the command of container worker is not in its image"),
         ("cni-missing", "the node has no network plugin (CNI)"),
-        ("cni-missing-unscheduled", "Node n2 has no network plugin (CNI)"),
-        ("gang-waits-terminating", "Pod team-a/wide-rrsxr on n1 has not ended"),
+        ("cni-missing-unscheduled", "Node n2, which it could use, has no network plugin (CNI)"),
+        ("gang-waits-terminating", "Pod team-a/wide-rrsxr is stuck in Terminating"),
         ("hostpath-type", "hostPath.type of volume v"),
         ("nonroot", "securityContext.runAsUser"),
         ("outofcpu", "without nodeName"),
@@ -145,7 +146,7 @@ def test_crashing_sidecar_means_not_started_while_main_container_runs(policy, ma
     with case_of([NODE, job, member], subject(job)) as case:
         told = why_job(case.cluster, case.ref, now=RESTART + this_s * SECOND)
     assert told.started is started
-    assert started or "sidecar proxy ended with exit code 1" in told.findings[0].text
+    assert started or "sidecar proxy exited with code 1" in told.findings[0].text
 
 
 @pytest.mark.parametrize(
@@ -193,7 +194,7 @@ def test_job_past_deadline_quotes_warning_of_its_deleted_pod(ganger, name, time,
 def test_why_pod_exits_0_for_bound_pod_but_notes_it_does_not_run(ganger):
     file = dump(*CASES["pull-hangs"]["items"])
     code, out, _ = ganger("why", "pod/train-wcrv4", "-n", "team-a", "-f", file)
-    assert (code, out.partition(": ")[0]) == (0, "Pod team-a/train-wcrv4 is Scheduled, but does not run")
+    assert (code, out.partition(": ")[0]) == (0, "Pod team-a/train-wcrv4 is Scheduled, but not running")
 
 
 def write_audit_log(*objects):
@@ -222,7 +223,7 @@ def write_audit_log(*objects):
     return "audit.log"
 
 
-@pytest.mark.parametrize(("queue", "words"), [("lab", "Queue lab is not open"), ("other", "not all read")])
+@pytest.mark.parametrize(("queue", "words"), [("lab", "Queue lab is closed"), ("other", "not all read")])
 def test_audit_log_reports_closed_queue_but_never_a_missing_queue(ganger, queue, words):
     api = "scheduling.volcano.sh/v1beta1"
     closed = {"apiVersion": api, "kind": "Queue", "metadata": {"name": "lab"}, "status": {"state": "Closed"}}
@@ -241,17 +242,15 @@ def test_audit_log_without_pod_status_cannot_tell_whether_job_runs(ganger):
     code, out, error = ganger("why", "job/train", "-n", "team", "-f", write_audit_log(job, bound))
     assert code == 1, error
     assert "may not have started" in out
-    assert "bound; cannot tell whether it runs" in out
+    assert "cannot tell whether it is running" in out
 
 
 def test_dump_without_pods_gives_cannot_tell_instead_of_pod_counts(ganger):
     code, out, _ = ganger("why", "-A", "-f", dump(NODE))
-    assert (code, out) == (1, "Cannot tell whether a job waits: no Pod was read.\n")
+    assert (code, out) == (1, "Cannot tell whether a job is waiting, because no Pod was read.\n")
     code, out, _ = ganger("why", "job/train", "-n", "team", "-f", dump(NODE, batch_job()))
-    assert (code, out.splitlines()[0]) == (
-        1,
-        "Job team/train may not have started: cannot tell whether it has Pods",
-    )
+    assert code == 1
+    assert re.match("Job team/train may not have started: .*cannot tell whether it has Pods", out)
     assert "0 created" not in out
 
 
@@ -275,7 +274,7 @@ def test_a_rejected_pod_is_to_be_run_again_only_if_it_has_no_replacement(is_repl
     told = answer([NODE, job, rejected, *[successor][:is_replaced]], subject(job), forks=10)
     assert told.findings[0].code == "startup.rejected"
     assert ("run the Pods again" in told.would_help[0].change) is not is_replaced
-    assert ("a new Pod is bound" in told.findings[0].text) is is_replaced
+    assert ("replacement Pod" in told.findings[0].text) is is_replaced
 
 
 def test_failed_pods_are_counted_as_created():

@@ -17,10 +17,10 @@ TOLD = {
         "kubectl patch",
     ),
     "tf-quota": (1, "kubectl annotate tfjob.kubeflow.org train retried-at=", "not tested"),
-    "tf-services-refused": (0, "had the warning FailedCreateService", "Would help"),
+    "tf-services-refused": (0, "warning FailedCreateService", "Would help"),
     "volcano-quota": (1, "ResourceQuota team to 6 (tested)", "kubectl annotate"),
     "volcano-taint": (1, "have the taint dedicated=vision", "PodGroupPending"),
-    "workflow-quota": (1, "ResourceQuota team to 2 (tested)", "time alone"),
+    "workflow-quota": (1, "ResourceQuota team to 2 (tested)", "may be enough"),
 }
 """The exit code, words that the answer has, and words that it has not."""
 
@@ -33,4 +33,4 @@ def test_saved_training_jobs_give_expected_exit_code_and_text(capsys, monkeypatc
     code, said, unsaid = TOLD[name]
     text = " ".join(told.out.split())
     assert (told.code, said in text, unsaid in text) == (code, True, False), told.out
-    assert "its controller warns" not in text
+    assert ("reported the warning" in text) is (name == "tf-services-refused")

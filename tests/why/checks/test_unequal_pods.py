@@ -28,5 +28,5 @@ def test_why_calls_gang_infeasible_only_if_brute_force_finds_no_placement(sqlite
                 missed += 1
                 assert told.outlook != "stuck"
                 assert "its Pods differ, so a placement may exist" in told.findings[-1].text
-                assert not any("would not fit" in each.text for each in told.findings)
+                assert not any("not fit even" in each.text for each in told.findings)
     assert missed

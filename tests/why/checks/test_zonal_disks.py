@@ -75,8 +75,8 @@ def test_whatif_cannot_tell_if_a_node_may_come_in_the_zone_of_the_disk(whatif, a
 def test_disk_stays_the_cause_unless_a_new_node_is_the_cure(whatif, autoscaler, places, fields):
     result = whatif(autoscaler, places, **fields)
     assert result.code == 1
-    advice = "by default, Pods run .* restartPolicy: Never +" if places == ["e"] else ""
-    assert re.search(f"Because +{advice}(no node reaches all its volumes: )?its disk", result.unwrapped)
+    disk_is_first = rf"(would not start:|Because) +its disk \(PersistentVolumeClaim {places[0]},"
+    assert re.search(disk_is_first, result.unwrapped)
     assert "may add nodes" not in result.unwrapped
 
 
@@ -87,7 +87,7 @@ def test_unused_claim_for_one_pod_may_get_a_node(whatif):
 def test_disk_is_named_beside_a_group_that_cannot_grow(whatif):
     result = whatif(status_of("stockout"), ["b"])
     assert result.code == 1
-    assert "Cluster Autoscaler cannot help: the last scale-up" in result.unwrapped
+    assert "Cluster Autoscaler cannot help because the last scale-up" in result.unwrapped
     assert "volume pv-b) is in zone b" in result.unwrapped
 
 
