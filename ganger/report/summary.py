@@ -13,12 +13,17 @@ from ganger.interpreting.findings.stops import StopCause
 from ganger.report.totals import GpuHours, Report, ReportGroup
 
 _PHASES: Final = ("in a queue", "in scheduling", "in startup")
+_PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_SCHEDULER, StopCause.PREEMPTED_BY_QUEUE)
 
 
-def summary_sentences(report: Report) -> list[str]:
-    """Describe how many GPU-hours jobs got, how long they waited, and what was wasted. The first leads."""
+def summary_sentences(report: Report, *, beside_total: bool = False) -> list[str]:
+    """Describe how many GPU-hours jobs got, how long they waited, and what was wasted. The first leads.
+
+    With `beside_total`, the sentences that would only repeat a table's total row are left out.
+    """
     hours, period = report.gpu_hours, f"from {report.since} to {report.until}"
-    jobs = [_describe_waits(report.total), *_describe_stops(report)]
+    jobs = [] if beside_total and report.total.jobs else [_describe_waits(report.total)]
+    jobs += _describe_stops(report, beside_total=beside_total)
     if not report.knows_free_gpus:
         got = f"{format_hours(hours.allocated)} GPU-hours" if hours.allocated else "no GPUs"
         return [
@@ -74,7 +79,9 @@ def _describe_waits(total: ReportGroup) -> str:
         created += f", of which {at_least}{total.not_started:,} {have} not started"
     parts = astuple(total.wait_hours)
     if not (waited := sum(parts)):
-        return f"{created}. No wait was recorded."
+        if total.at_least:
+            return f"{created}. ganger cannot tell how long {by_count(total.jobs, 'it', 'they')} waited."
+        return f"{created}." if total.not_started else f"{created} and started immediately."
     waits = f"The mean wait was {at_least}{mean} and the longest {at_least}{longest}"
     if total.jobs == 1:
         waits = f"It waited {at_least}{longest}"
@@ -83,7 +90,7 @@ def _describe_waits(total: ReportGroup) -> str:
     return f"{created}. {waits} ({phases})."
 
 
-def _describe_stops(report: Report) -> Iterator[str]:
+def _describe_stops(report: Report, *, beside_total: bool) -> Iterator[str]:
     """Describe the stops in the window, and then those in the table, which are of the jobs created in it."""
     total = report.total
     is_lower_bound = report.stops_at_least or total.at_least
@@ -95,11 +102,12 @@ def _describe_stops(report: Report) -> Iterator[str]:
         waited = f"waited {at_least}{format_seconds(seconds)} in total to run again"
     if in_window and in_window != in_table:
         yield f"Jobs, including older ones, were {describe_causes(in_window, at_least=is_lower_bound)}."
-    if in_table:
+    is_in_total = in_window == in_table == Counter({StopCause.PREEMPTED_BY_SCHEDULER: total.preemptions})
+    if in_table and not (beside_total and is_in_total):
         jobs = "Jobs" if in_window == in_table else "So far, the jobs created in that time"
         causes = describe_causes(in_table, at_least=is_lower_bound)
         yield f"{jobs} were {causes}{f', and {waited}' if waited else ''}."
-    elif waited:
+    elif waited and not beside_total:
         yield f"After stops, jobs {waited}."
     yield from _describe_lost_work(report, is_lower_bound=is_lower_bound)
     if undated := sum(each.undated for each in report.stops_in_window):
@@ -118,7 +126,7 @@ def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str
     parts = (f"{cause_name(StopCause(each.cause))}: {format_hours(each.gpu_hours_lost)}" for each in causes)
     by_cause = f" ({', '.join(parts)})" if len(report.stops_in_window) > 1 else ""
     lost = f"{at_least}{hours} GPU-hours of earlier work{by_cause}"
-    yield f"Without checkpoints, the stops in that time lost {lost}."
+    yield f"Stopped jobs lost {lost}, unless they had checkpoints."
 
 
 def _describe_wasted_gpu_hours(report: Report) -> list[str]:
@@ -126,11 +134,15 @@ def _describe_wasted_gpu_hours(report: Report) -> list[str]:
     before_start = _hours_if_any(hours.allocated_before_start)
     if report.allocated_before_start_at_least:
         before_start = f"at least {before_start}" if before_start else "an unknown number of"
+    is_in_lost_work = any(
+        each.gpu_hours_lost and each.cause in _PREEMPTIONS for each in report.stops_in_window
+    )
+    preempted = "" if is_in_lost_work else _hours_if_any(hours.lost_to_preemption)
     return _describe_gpu_hours(
         (
             (_hours_if_any(hours.idle_while_jobs_waited), "were idle while jobs waited"),
             (before_start, "went to jobs that had not started yet"),
-            (_hours_if_any(hours.lost_to_preemption), "went to Pods that were later preempted"),
+            (preempted, "went to Pods that were later preempted"),
         )
     )
 

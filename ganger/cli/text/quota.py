@@ -1,4 +1,4 @@
-"""The tree of queues as text: a table of figures, a table of jobs, and the notes on each queue."""
+"""The tree of queues as text: a headline, tables of figures and of jobs, and the notes on each queue."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -8,9 +8,9 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.source.flags import hint_command
 from ganger.cli.text.lines import TextLines
+from ganger.cli.text.quota_headline import job_name, quota_headline
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.interpreting.describing.figures import format_subject
 from ganger.quota.listing import (
     FEW_JOBS,
     QuotaFigures,
@@ -19,7 +19,6 @@ from ganger.quota.listing import (
     QuotaQueue,
     queues_with_tree_depth,
 )
-from ganger.why.answer.detail_lines import HIDDEN_JOB
 
 _QUOTA_COLUMNS: Final = (
     "NAME",
@@ -31,10 +30,16 @@ _QUOTA_COLUMNS: Final = (
     "BORROWED",
     "LENT",
     "WAITING",
+    "FAIR SHARE",
 )
-_FAIR_SHARE_COLUMN: Final = "FAIR SHARE"
+_OPTIONAL_COLUMNS: Final = ("FLAVOR", "FAIR SHARE")
 _JOB_COLUMNS: Final = ("QUEUE", "JOB", "STATE", "SINCE", "AMOUNTS")
-_DROPPABLE_COLUMNS: Final = ("LENT", "LIMIT", _FAIR_SHARE_COLUMN, "BORROWED", "WAITING")
+_DROPPABLE_COLUMNS: Final = ("LENT", "LIMIT", "FAIR SHARE", "BORROWED", "WAITING")
+_NO_BOUNDS: Final = {
+    "KAI": ("unlimited", "unlimited"),
+    "Volcano": ("not set", "unlimited"),
+}
+"""The cells for a missing quota and limit. In Kueue, only requests without a flavor have neither."""
 _BLANK: Final = " "
 """A cell which stays empty: `style_rows` fills one without any text."""
 
@@ -44,19 +49,25 @@ def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE
     rows = [
         row for depth, queue in queues_with_tree_depth(listing.queues) for row in _quota_rows(queue, depth)
     ]
-    width = len(_QUOTA_COLUMNS) + any(each.fair_share for queue in listing.queues for each in queue.figures)
+    shown = [
+        index
+        for index, name in enumerate(_QUOTA_COLUMNS)
+        if name not in _OPTIONAL_COLUMNS or any(row[index] != "-" for row in rows)
+    ]
     page = TextLines(screen)
+    page.add_line(quota_headline(listing), hang=4)
+    page.add_blank_line()
     add_listing_table(
         page,
-        (*_QUOTA_COLUMNS, _FAIR_SHARE_COLUMN)[:width],
-        style_rows(row[:width] for row in rows),
+        [_QUOTA_COLUMNS[index] for index in shown],
+        style_rows([row[index] for index in shown] for row in rows),
         spare=_DROPPABLE_COLUMNS,
     )
     most = None if all_jobs else FEW_JOBS
     jobs = [
         row
         for queue in listing.queues
-        for state, found in (("uses", queue.holders), ("waits", queue.waiters))
+        for state, found in (("using", queue.holders), ("waiting", queue.waiters))
         for row in _job_rows(queue.name, state, found, most)
     ]
     if jobs:
@@ -75,21 +86,21 @@ def _notes_of(queue: QuotaQueue) -> Iterator[str]:
     yield from queue.notes
     for job in queue.holders:
         if job.stalled:
-            yield f"{_job_name(job)} keeps its quota, although {job.stalled}."
-
-
-def _job_name(job: QuotaJob) -> str:
-    return HIDDEN_JOB if job.job is None else format_subject(job.job)
+            yield f"{job_name(job)} keeps its quota, although {job.stalled}."
 
 
 def _quota_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
     name = f"{'  ' * depth}{queue.kind} {queue.name}"
-    figures = [each for each in queue.figures if not _is_empty(each)]
-    if not figures:
-        yield name, *("-" for _ in _QUOTA_COLUMNS)
-    for each in figures:
+    no_bounds = _NO_BOUNDS.get(queue.system, ("n/a", "n/a"))
+    if not queue.figures:
+        yield name, "-", "all", *no_bounds, "-", "-", "-", "-", "-"
+    for each in [each for each in queue.figures if not _is_empty(each)] or queue.figures[:1]:
         amounts = each.quota, each.limit, each.used, each.borrowed, each.lent, each.waiting, each.fair_share
-        cells = ("-" if amount is None else readable_quantity(each.resource, amount) for amount in amounts)
+        if_missing = *no_bounds, "unknown", "unknown", "unknown", "unknown", "-"
+        cells = (
+            missing if amount is None else readable_quantity(each.resource, amount)
+            for amount, missing in zip(amounts, if_missing, strict=True)
+        )
         yield name, each.flavor or "-", each.resource, *cells
         name = _BLANK
 
@@ -103,6 +114,6 @@ def _is_empty(figures: QuotaFigures) -> bool:
 def _job_rows(queue: str, state: str, jobs: Sequence[QuotaJob], most: int | None) -> Iterator[Sequence[str]]:
     shown = jobs[:most]
     for job in shown:
-        yield queue, _job_name(job), state, job.since or "-", job.amounts_in_words() or "-"
+        yield queue, job_name(job), state, job.since or "-", job.amounts_in_words() or "-"
     if more := len(jobs) - len(shown):
         yield queue, f"and {more} more", state, "-", f"see `{hint_command(f'quota {queue}')}`"

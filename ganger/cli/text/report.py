@@ -63,7 +63,7 @@ _JOB_DROP_ORDER: Final = (
 def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
     """Format a report as its main figure, a table of its groups, and the rest of its summary."""
     page = TextLines(screen)
-    headline, *sentences = summary_sentences(report)
+    headline, *sentences = summary_sentences(report, beside_total=bool(report.groups) and by != "job")
     page.add_line(headline, hang=4)
     page.add_blank_line()
     if report.groups:

@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from ganger.cli.text.lines import Cell, TextLines, join_truncated
 from ganger.cli.text.short_answer import remedy_lines
-from ganger.domain.kube.wording import plural
+from ganger.cli.text.start_doubts import unless_clause
+from ganger.domain.kube.wording import by_count, plural
 from ganger.interpreting.findings.codes import NOT_READ
 from ganger.interpreting.findings.finding import Effect, Stage
 from ganger.interpreting.findings.shown import ShownFinding
@@ -31,7 +32,7 @@ def overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:
         return f"{stopped} {whole} would not start"
     if unknown := sum(job.starts is None for job in jobs):
         return f"Cannot tell whether {unknown} {whole} would start"
-    return f"All {len(jobs)} submitted jobs would start"
+    return f"All {len(jobs)} submitted jobs would start{unless_clause(jobs, 'one of them')}"
 
 
 def group_by_answer(jobs: Iterable[SubmittedJob]) -> list[list[SubmittedJob]]:
@@ -50,7 +51,7 @@ def add_submitted_jobs(
 
     `effects` is what their start does to other jobs, such as `preempt Pod ml/scratch`.
     """
-    page.add_line(_verdict_text(jobs) + (f", and would {effects}" if effects else ""), hang=4)
+    page.add_line(_verdict_text(jobs, effects), hang=4)
     rows = [
         *([("Submitted", _names_of(jobs))] if len(jobs) > 1 else []),
         *_cause_rows(jobs),
@@ -62,12 +63,13 @@ def add_submitted_jobs(
             page.add_labelled("" if index else label, line)
 
 
-def _verdict_text(jobs: Sequence[SubmittedJob]) -> str:
+def _verdict_text(jobs: Sequence[SubmittedJob], effects: str = "") -> str:
     first, title = jobs[0], _title_of(jobs)
     if first.starts is None:
         return f"Cannot tell whether {title} would start: {first.not_judged}"
     if first.starts:
-        return f"{title} would start"
+        unless = unless_clause(jobs, by_count(len(jobs), f"the {first.kind}" if effects else "it", "them"))
+        return f"{title} would start{f', and would {effects}' if effects else ''}{unless}"
     is_in_line = any(each.standing for each in first.findings)
     verdict = f"{title} would not start{' right away' if is_in_line else ''}"
     return f"{verdict}: {first.cause}" if first.cause else verdict

@@ -11,8 +11,14 @@ from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.submitted_jobs import add_submitted_jobs, group_by_answer, overall_verdict_text
 from ganger.cli.text.tables import add_table
-from ganger.cli.text.whatif_headline import cause_of_stop, describe_effects, effects_headline, title_of
-from ganger.domain.kube.ages import format_duration
+from ganger.cli.text.whatif_headline import (
+    cause_of_stop,
+    describe_effects,
+    effects_headline,
+    is_mainly_shifted,
+    title_of,
+)
+from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
@@ -49,21 +55,12 @@ def render_whatif(
     page, result = TextLines(screen), effects_on_other_jobs(whole)
     if needs_job and not whole.submitted:
         page.add_line(NO_JOB_MESSAGE)
-    sections = group_by_answer(whole.submitted)
-    if len(sections) > 1:
-        page.add_line(overall_verdict_text(whole.submitted))
-    own_effects = describe_effects(result) if _only_adds_starting_jobs(whole, sections) else ""
-    for jobs in sections:
-        page.add_blank_line()
-        add_submitted_jobs(page, jobs, _simulated_outcome_rows(jobs, whole), own_effects)
-    page.add_blank_line()
-    if not own_effects and (headline := effects_headline(result)):
-        page.add_line(headline, hang=4)
+    _add_answer(page, whole, result)
     page.add_blank_line()
     page.add_line(("What if  ", LABEL), join_truncated(result.changes, what="changes") or "no change", hang=9)
     page.add_line(("As of    ", LABEL), _describe_simulated_period(result), hang=9)
-    for number, line in enumerate(_log_comparison_lines(result.recorded)):
-        page.add_line((("" if number else "Log").ljust(9), LABEL), line, hang=0 if number else 9)
+    for label, line in _log_comparison_rows(result.recorded):
+        page.add_line((label.ljust(9), LABEL), line, hang=9)
     page.add_blank_line()
     for line in kueue_admission_lines(whole, result.admissions):
         page.add_line(line, hang=4)
@@ -76,9 +73,10 @@ def render_whatif(
     warnings = warning_sentences(result)
     for warning in warnings:
         page.add_line(warning, hang=4)
-    if waiting := list(_still_waiting_lines(result, every=all_waiting)):
-        if warnings:
-            page.add_blank_line()
+    page.add_blank_line()
+    if result.submitted and not all_waiting:
+        _add_count_of_waiting_jobs(page, result)
+    elif waiting := list(_still_waiting_lines(result, every=all_waiting)):
         page.add_line(("Still waiting", LABEL))
         for line in waiting:
             page.add_line(f"  {line}", hang=4)
@@ -87,11 +85,43 @@ def render_whatif(
     return text
 
 
-def _only_adds_starting_jobs(found: WhatIf, sections: Sequence[Sequence[SubmittedJob]]) -> bool:
-    """Return True if the effects on other jobs are certain, and come from one job or gang that starts."""
+def _add_answer(page: TextLines, whole: WhatIf, others: WhatIf) -> None:
+    """Add the answers for the submitted jobs, and the effects on `others`, which precede all remedies."""
+    sections = group_by_answer(whole.submitted)
+    headline = effects_headline(others)
+    if len(sections) != 1:
+        for line in filter(None, (overall_verdict_text(whole.submitted) if sections else "", headline)):
+            page.add_line(line, hang=4)
+        for jobs in sections:
+            page.add_blank_line()
+            add_submitted_jobs(page, jobs, _simulated_outcome_rows(jobs, whole))
+        return
+    jobs = sections[0]
+    facts = list(_simulated_outcome_rows(jobs, whole))
+    if _only_adds_starting_jobs(whole) and (own_effects := describe_effects(others)):
+        add_submitted_jobs(page, jobs, facts, own_effects)
+    elif headline and jobs[0].starts is False:
+        add_submitted_jobs(page, jobs, [*facts, ("Other jobs", headline)])
+    else:
+        add_submitted_jobs(page, jobs, facts)
+        page.add_blank_line()
+        if headline:
+            page.add_line(headline, hang=4)
+
+
+def _add_count_of_waiting_jobs(page: TextLines, result: WhatIf) -> None:
+    submitted = {name for job in result.submitted for name in job.names}
+    jobs = {job for cause in result.waiting_by_cause for job in cause.jobs} - submitted
+    if count := len(jobs or result.still_waiting):
+        others, them = _count_with_noun(count, "other job"), by_count(count, "it", "them")
+        page.add_line(f"{others} would still be waiting (--all-waiting lists {them})", hang=4)
+
+
+def _only_adds_starting_jobs(found: WhatIf) -> bool:
+    """Return True if the effects on other jobs are certain, and come from submitted jobs that start."""
     kinds = {job.kind for job in found.submitted} | {POD_GROUP, COMPOSITE}
     is_own = all(each.partition("/")[0] in kinds and each.endswith(" created") for each in found.changes)
-    return is_own and found.complete and len(sections) == 1 and bool(sections[0][0].starts)
+    return is_own and found.complete and all(job.starts for job in found.submitted)
 
 
 def kueue_admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
@@ -215,8 +245,19 @@ def _simulated_outcome_rows(jobs: Sequence[SubmittedJob], result: WhatIf) -> Ite
     outcomes = [each.changed for each in result.differences if each.entity in entities and each.changed]
     # As for a Pod that is refused.
     outcomes = [each for each in outcomes if each.verdict != VerdictKind.DELETED]
-    if outcomes and jobs[0].starts is not None:
+    if not outcomes or jobs[0].starts is None:
+        return
+    if any(each.verdict != VerdictKind.SCHEDULED for each in outcomes):
+        yield "Pods", _describe_incomplete_placement(outcomes)
+    else:
         yield "Pods", _outcome_cell(outcomes[0]) if len(outcomes) == 1 else _pod_outcomes_cell(outcomes)
+
+
+def _describe_incomplete_placement(outcomes: Sequence[EntityOutcome]) -> str:
+    together = _merge_outcomes(outcomes)
+    placed = len(together.nodes)
+    total = placed + sum(each.pods - each.bound for each in outcomes)
+    return ", ".join((f"{placed} of {total} would be scheduled", *_node_and_eviction_clauses(together)))
 
 
 def _describe_reserved_quota(outcome: WorkloadOutcome) -> str:
@@ -269,32 +310,31 @@ def _describe_simulated_period(result: WhatIf) -> str:
     span_us = parse_rfc3339(result.until) - parse_rfc3339(result.fork.time)
     start = f"{truncate_to_seconds(result.fork.time)} (position {result.fork.position})"
     if not result.complete:
-        return f"{start}, simulated for {format_duration(span_us)} until the {cause_of_stop(result)}"
-    return f"{start}, simulated for {format_duration(span_us)}" if span_us >= SECOND else start
+        return f"{start}, simulated for {format_two_units(span_us)} until the {cause_of_stop(result)}"
+    return f"{start}, simulated for {format_two_units(span_us)}" if span_us >= SECOND else start
 
 
-def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
-    """Yield lines on how the baseline simulation (without the change) compares with recorded history."""
+def _log_comparison_rows(recorded: ComparedWithLog | None) -> Iterator[tuple[str, str]]:
+    """Yield labelled facts on what a simulation of the past takes from the log, and where it differs."""
     if recorded is None:
         return
-    upto = f"up to position {recorded.until.position} ({truncate_to_seconds(recorded.until.time)})"
-    requests = by_count(recorded.requests, "later request", "later requests")
-    yield f"the simulation repeats {recorded.requests} {requests}, {upto}"
-    if recorded.dropped:
-        verb = by_count(recorded.dropped, "does", "do")
-        yield f"{recorded.dropped} of them {verb} not apply after the change"
+    if recorded.requests:
+        until = truncate_to_seconds(recorded.until.time)
+        dropped = (
+            f", except for {_count_with_noun(recorded.dropped, 'step')} that the change makes impossible"
+        )
+        later = f"objects are created, changed and deleted as they really were until {until}"
+        yield "Assumed", later + (dropped if recorded.dropped else "")
+    if recorded.without_end:
+        pods = join_truncated(recorded.without_end, what="Pods")
+        yield "Assumed", f"Pods that were really preempted never finish: {pods}"
     elsewhere = [
-        f"{each.pod} on {each.again or 'no node'} (log: {each.log or 'no node'})"
+        f"{each.pod} on {each.again or 'no node'} (really on {each.log or 'no node'})"
         for each in recorded.elsewhere
     ]
     if elsewhere:
-        yield (
-            f"without the change, the simulation differs from the log: "
-            f"{join_truncated(elsewhere, what='Pods')}"
-        )
-    if recorded.without_end:
-        pods = join_truncated(recorded.without_end, what="Pods")
-        yield f"Pods that were preempted in the log are assumed to run without end: {pods}"
+        pods = join_truncated(elsewhere, what="Pods")
+        yield "Note", f"even without the change, the simulation differs from the log: {pods}"
 
 
 def _add_affected_jobs_table(page: TextLines, result: WhatIf) -> None:
@@ -311,7 +351,8 @@ def _add_affected_jobs_table(page: TextLines, result: WhatIf) -> None:
         return
     cells = {name: _compared_outcome_cells(name, differences) for name, differences in by_job.items()}
     rows: list[list[Cell]]
-    if shifts:
+    is_in_headline = len(shifted) == 1 and is_mainly_shifted(shifted[0])
+    if shifts and not is_in_headline:
         rows = [[name, shifts.get(name, ""), *outcomes] for name, outcomes in cells.items()]
         add_table(page, ("OBJECT", "STARTS", "WITHOUT CHANGE", "WITH CHANGE"), rows, align="<<~~", indent=0)
     else:
@@ -325,7 +366,7 @@ def describe_start_shift(job: JobDifference) -> str:
     shift = notable_shift_us(job)
     if not shift:
         return ""
-    return f"{format_duration(abs(shift))} {'earlier' if shift < 0 else 'later'}"
+    return f"{format_two_units(abs(shift))} {'earlier' if shift < 0 else 'later'}"
 
 
 def _compared_outcome_cells(job: str, differences: Sequence[OutcomeDifference]) -> tuple[Cell, Cell]:
@@ -345,14 +386,19 @@ def _pod_outcomes_cell(courses: Sequence[EntityOutcome | None]) -> Cell:
         return ("no such Pods", FAINT)
     verdicts = Counter(each.verdict for each in existing for _ in range(each.pods or 1))
     parts = [f"{_count_with_noun(number, 'Pod')} {verdict}" for verdict, number in sorted(verdicts.items())]
-    together = replace(
-        existing[0],
-        nodes={pod: node for each in existing for pod, node in each.nodes.items()},
-        evicted=tuple(victim for each in existing for victim in each.evicted),
-        orphaned=tuple(orphan for each in existing for orphan in each.orphaned),
-    )
+    together = _merge_outcomes(existing)
     style = STATUS_COLOURS.get(together.verdict, "") if len(verdicts) == 1 else ""
     return ", ".join((*parts, *_node_and_eviction_clauses(together))), style
+
+
+def _merge_outcomes(outcomes: Sequence[EntityOutcome]) -> EntityOutcome:
+    """Return the first outcome, with the nodes and the lost Pods of all."""
+    return replace(
+        outcomes[0],
+        nodes={pod: node for each in outcomes for pod, node in each.nodes.items()},
+        evicted=tuple(victim for each in outcomes for victim in each.evicted),
+        orphaned=tuple(orphan for each in outcomes for orphan in each.orphaned),
+    )
 
 
 def _outcome_cell(course: EntityOutcome | None) -> Cell:
@@ -384,7 +430,7 @@ def _node_and_eviction_clauses(course: EntityOutcome) -> Iterator[str]:
 def _verdict_and_wait_text(course: EntityOutcome) -> str:
     if course.waited_us is None:
         return course.verdict
-    when = f"after {format_duration(course.waited_us)}" if course.waited_us >= SECOND else "immediately"
+    when = f"after {format_two_units(course.waited_us)}" if course.waited_us >= SECOND else "immediately"
     if course.verdict in (VerdictKind.SCHEDULED, VerdictKind.PARTLY_SCHEDULED, CANNOT_TELL):
         return f"{course.verdict} {when}"
     return f"Scheduled {when}, then {course.verdict}"

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ganger.cli.text.submitted_jobs import overall_verdict_text
-from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.objects import POD_GROUP
@@ -58,7 +58,7 @@ def summary_line(found: WhatIf) -> str:
 
 
 def effects_headline(result: WhatIf) -> str:
-    """Return what the change does to the jobs of `result`. Empty if that depends on an unknown start."""
+    """Return what the change does to the jobs of `result`. Empty if that is unknown or moot."""
     sentences = []
     if effects := describe_effects(result):
         sentences.append(f"{_describe_change(result.changes)} would {effects}")
@@ -70,7 +70,7 @@ def effects_headline(result: WhatIf) -> str:
         sentences.append(
             f"No affected job was found before the {cause_of_stop(result)} stopped the simulation"
         )
-    elif all(job.starts is not None for job in result.submitted):
+    elif all(job.starts for job in result.submitted):
         now = " now" if result.untested_next_runs else ""
         sentences.append(
             f"No other job would be affected{now}"
@@ -159,10 +159,10 @@ def _effects_on_current_jobs(result: WhatIf) -> Iterator[_Effect]:
 
     Kueue's decision stands for a job's effect, unless the job is drained or only starts at another time.
     """
-    shifted = largest_shift_first(filter(_is_mainly_shifted, result.jobs))
+    shifted = largest_shift_first(filter(is_mainly_shifted, result.jobs))
     for is_earlier in dict.fromkeys(notable_shift_us(job) < 0 for job in shifted):
         yield from _shifts([job for job in shifted if (notable_shift_us(job) < 0) == is_earlier])
-    others = [job for job in result.jobs if not (job.evicted or _is_mainly_shifted(job))]
+    others = [job for job in result.jobs if not (job.evicted or is_mainly_shifted(job))]
     for admission in result.admissions:
         own = [job for job in result.jobs if _is_workload_of(admission, job)]
         if all(job in others for job in own):
@@ -177,7 +177,7 @@ def _effects_on_current_jobs(result: WhatIf) -> Iterator[_Effect]:
 def _shifts(jobs: Sequence[JobDifference]) -> Iterator[_Effect]:
     """Yield the effects on `jobs`, whose starts shift in one direction. The first shifts most."""
     shift = notable_shift_us(jobs[0])
-    span = ("up to " if len(jobs) > 1 else "") + format_duration(abs(shift))
+    span = ("up to " if len(jobs) > 1 else "") + format_two_units(abs(shift))
     phrase = f"let {{}} start {span} earlier" if shift < 0 else f"delay {{}} by {span}"
     return (_Effect(phrase, job.job) for job in jobs)
 
@@ -215,7 +215,7 @@ def _is_workload_of(outcome: WorkloadOutcome, job: JobDifference) -> bool:
     return job.job == outcome.job or f"{POD_GROUP}/{outcome.workload}" in job.entities
 
 
-def _is_mainly_shifted(job: JobDifference) -> bool:
+def is_mainly_shifted(job: JobDifference) -> bool:
     """Return True if a job starts at another time, and neither gains nor loses Pods."""
     return job.effect in ("moves", "differs") and not job.evicted and notable_shift_us(job) != 0
 
