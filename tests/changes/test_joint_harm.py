@@ -64,12 +64,10 @@ def test_the_earlier_of_two_losses_is_a_lesser_harm_and_only_of_its_own_period(s
     answer = list_changes(record.cluster)
 
     assert [same.describe() for each in answer.operations for same in group_by_harm(each)] == [
-        f"together with change {answer.operations[1].position}: default/train cannot start",
+        f"default/train cannot start (together with change {answer.operations[1].position})",
         "default/train cannot start",
     ]
-    assert (
-        ChangesWording(answer).headline().endswith("1 change hurt 1 job, and 1 change contributed to harm.")
-    )
+    assert ChangesWording(answer).headline().startswith("Node b0 went from 8 to 7")
     record.wait(2 * DAY_US)
     assert len(list_changes(record.cluster).earlier_operations) == 1
 
@@ -85,7 +83,7 @@ def test_a_contribution_does_not_call_a_job_hurt_that_had_ended(sqlite_store):
     operations = list_changes(record.cluster).operations
 
     assert [same.describe() for each in operations for same in group_by_harm(each)] == [
-        f"together with change {loss}: default/train cannot start if submitted again",
+        f"default/train cannot start if submitted again (together with change {loss})",
         "default/train cannot start if submitted again",
     ]
 

@@ -77,7 +77,7 @@ def test_one_operation_has_its_changes_and_remedies_whatever_its_age(record):
 
 
 def test_position_of_no_operation_and_a_negative_period_are_refused(record):
-    with pytest.raises(NotFound, match="no operation has a change at position 1;"):
+    with pytest.raises(NotFound, match="no change at position 1;"):
         list_changes(record.cluster, position=1)
     now = record.clock.now()
     with pytest.raises(NotFound, match="position 5 is after the end of the period, at position 4"):
@@ -94,7 +94,7 @@ def test_reader_gets_no_job_of_a_hidden_namespace(record):
 
 def test_deadline_is_never_taken_for_no_harm(record):
     answer = list_changes(record.cluster, deadline=0)
-    assert answer.unexamined[0].startswith("The deadline has left out the changes, the present jobs")
+    assert answer.unexamined[0].startswith("The deadline passed before ganger examined the changes,")
     assert answer.unexplained == ()
 
 
@@ -122,7 +122,7 @@ def test_failed_search_costs_one_job_and_is_named(record, monkeypatch):
     answer = list_changes(record.cluster)
     assert (answer.any_hurt, answer.unexplained) == (True, ())
     assert answer.unexamined == (
-        "A change that hurt other/huge may be missing: ganger's check failed with KeyError.",
+        "A change that affected other/huge may be missing: ganger's check failed with KeyError.",
     )
 
 
@@ -166,5 +166,5 @@ def test_job_that_why_cannot_judge_is_named_in_a_note(record):
 def test_gang_that_lost_a_pod_with_its_node_is_not_said_to_be_unexplained(capsys, monkeypatch):
     printed = Ganger(capsys, monkeypatch)("changes", "-f", str(DATA / "lives/tree-node-lost.jsonl.zst")).out
     assert "lab/job was stopped" in printed
-    assert "Now lab/job cannot start, and no change was found whose undoing would help." in printed
+    assert "Now lab/job cannot start, and ganger found no change that it would help to undo." in printed
     assert "No change explains" not in printed

@@ -514,9 +514,7 @@ def test_a_label_that_a_node_has_is_not_called_a_typo(record):
     nodes[0]["metadata"]["labels"]["driver"] = "550"
     record.see("MODIFIED", nodes[0])
     with record.next_runs() as runs:
-        assert "has pool=train (2 nodes have trains)" in Audience("team").render(
-            runs.blocked[0].cause.sentence
-        )
+        assert "pool=train (2 nodes have trains)" in Audience("team").render(runs.blocked[0].cause.sentence)
 
 
 def test_jobs_of_a_hidden_or_deleted_namespace_are_left_out(record):
@@ -650,8 +648,10 @@ def test_whatif_names_only_the_runs_that_its_change_blocks(record, ganger, tmp_p
     (tmp_path / "quota.json").write_text(json.dumps(quota(8)))
     result = ganger("whatif", "--from", "watch.jsonl", *change.split())
     assert result.code == 0
-    assert result.out.startswith("No jobs affected now. 1 job could not start again\n")
-    assert "The next run of Job/team/pair could not start: " in result.out
+    assert "would keep Job team/pair from starting again" in " ".join(result.out.split())
+    assert "blocked-before" not in result.out
+    assert "team/single" not in result.out
+    assert "The next run of Job team/pair could not start: " in result.out
 
 
 @pytest.mark.parametrize("gang", [native_gang, labelled_gang, tree])
@@ -714,7 +714,7 @@ def test_whatif_tests_the_cron_jobs_of_a_dump(ganger, tmp_path):
     dump = {"apiVersion": "v1", "kind": "List", "items": [*map(node, range(3)), cron_job]}
     (tmp_path / "dump.json").write_text(json.dumps(dump))
     assert (
-        "The next run of CronJob/team/train could not"
+        "The next run of CronJob team/train could not"
         in ganger("whatif", "--from", "dump.json", "--drain", "n1").out
     )
 

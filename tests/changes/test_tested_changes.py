@@ -43,7 +43,7 @@ def test_change_counts_as_tested_only_if_a_trial_shows_its_effect(sqlite_store, 
     assert [each.tested for each in answer.operations] == [is_tested]
     assert (answer.any_hurt, answer.unexamined) == (False, ())
     headline = ChangesWording(answer).headline()
-    assert ("no harm found" in headline, "not tested" in headline) == (is_tested, not is_tested)
+    assert ("No harm found" in headline, "not tested" in headline) == (is_tested, not is_tested)
 
 
 @pytest.mark.parametrize(("kind", "is_tested"), [("pods", False), ("resourcequotas", True)])
@@ -68,4 +68,4 @@ def test_no_change_counts_as_tested_after_the_deadline(sqlite_store):
     answer = list_changes(
         record.cluster, unwanted=lambda: bool(steps), on_progress=lambda *step: steps.append(step)
     )
-    assert ChangesWording(answer).headline().endswith(": 1 change was not tested fully before the deadline.")
+    assert ChangesWording(answer).headline() == "1 change was not fully tested before the deadline."

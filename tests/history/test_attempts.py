@@ -30,7 +30,7 @@ def test_all_commands_count_the_rejections_of_a_gang(recording, lines, tmp_path)
         story = " ".join(each.text for each in build_story_page(Excerpt(cluster, ref)).items)
         assert why(cluster, POD_GROUP, key).failed_attempts == len(rejections) > 0
     assert [each.position for each in timeline.attempts] == [each.position for each in rejections]
-    assert sum(map(int, re.findall(r"(\d+) failed attempt", story))) == len(rejections)
+    assert sum(map(int, re.findall(r"(\d+) rejection", story))) == len(rejections)
 
 
 def test_wait_for_quota_is_no_attempt(capsys, monkeypatch):

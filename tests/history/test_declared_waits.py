@@ -40,7 +40,9 @@ def test_the_wait_of_a_gang_begins_with_its_job(tmp_path):
     with observed(tmp_path, changes) as cluster:
         story = build_story_page(Excerpt(cluster, GANG))
         of_job = build_story_page(Excerpt(cluster, Ref.parse("Job/default/train")))
-        assert story.summary == of_job.summary == "waited 6s, and runs"
+        for summary in (story.summary, of_job.summary):
+            assert summary.startswith("is running")
+            assert summary.endswith("It waited 6s")
         assert story.items[0].text == of_job.items[0].text
         first_pod = next(cluster.log.events_of_type("PodAdded"))
         answer = why(cluster, POD_GROUP, GANG.key, position=first_pod.position)

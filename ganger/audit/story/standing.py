@@ -1,17 +1,18 @@
 """The first line of a story: how the job stands at the end, and the cause that matters most."""
 
-from typing import Final
+from collections.abc import Hashable, Iterable
+from typing import Final, NamedTuple
 
-from ganger.audit.story.event_runs import EventRun
-from ganger.audit.story.past_job import PastJob, first_blocking_finding
-from ganger.audit.story.steps import StoryStep, UnrefusedWait, final_event
+from ganger.audit.story.event_runs import PAUSE_US, EventRun
+from ganger.audit.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
+from ganger.audit.story.steps import StoryStep, final_event, key_of_cause
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.phrase import Audience, Phrase
 from ganger.domain.kube.times import SECOND
 from ganger.history.lives import ObjectLife
 from ganger.interpreting.describing.stop_words import describe_stop_as_cause
 from ganger.interpreting.findings.finding import Finding
-from ganger.interpreting.workloads.lives.runs import Activity
+from ganger.interpreting.workloads.lives.runs import Activity, length_of
 
 CAUSE_THEN: Final = "Cause at the time"
 """Introduces the cause of a wait that is over, since a cause is worded in the present tense."""
@@ -39,7 +40,8 @@ def describe_standing(past: PastJob, life: ObjectLife, audience: Audience) -> st
         standing = _describe_end(past, life, last_run)
     if standing == _FAILED:
         return _with_cause(standing, _cause_of_failure(past, life, last_run), audience)
-    return ". ".join(filter(None, (standing, _describe_longest_wait(past, steps, audience))))
+    waited = length_of((each for each in periods if each.is_wait), past.excerpt.end_time)
+    return ". ".join(filter(None, (standing, _describe_longest_wait(past, steps, waited, audience))))
 
 
 def _with_cause(words: str, cause: Phrase | None, audience: Audience) -> str:
@@ -65,25 +67,46 @@ def _cause_of_failure(past: PastJob, life: ObjectLife, last_run: EventRun | None
     return describe_stop_as_cause(stops[-1]) if stops else None
 
 
-def _describe_longest_wait(past: PastJob, steps: list[StoryStep], audience: Audience) -> str:
+class _EndedWait(NamedTuple):
+    length: int
+    cause: Finding
+    may_be_longer: bool = False
+
+
+def _describe_longest_wait(past: PastJob, steps: list[StoryStep], waited: int, audience: Audience) -> str:
+    """`waited` is the whole wait of the job. Only a gap of the record makes a part of it seem longer."""
+    longest = None
     rounds = [each for step in steps for each in (step, *step.repeats)]
-    waits: list[StoryStep | UnrefusedWait] = [each for each in rounds if each.stage is not None]
-    waits += (wait for each in rounds for wait in each.unrefused)
-
-    def length(wait: StoryStep | UnrefusedWait) -> int:
-        begin = wait.first_event if isinstance(wait, StoryStep) else wait.since
-        return 0 if wait.end is None else wait.end.at - begin.at
-
-    longest = max(waits, key=length, default=None)
-    if longest is None or length(longest) < SECOND or (cause := _cause_of_wait(past, longest)) is None:
+    for step in sorted(rounds, key=_length_in, reverse=True):
+        if _length_in(step) < (SECOND if longest is None else longest.length):
+            break
+        for wait in _ended_waits_in(past, step):
+            if SECOND <= wait.length <= waited + PAUSE_US and (
+                longest is None or wait.length > longest.length
+            ):
+                longest = wait
+    if longest is None:
         return ""
-    at_least = "at least " if isinstance(longest, StoryStep) and past.may_have_begun_earlier(longest) else ""
-    lasted = f"Its longest wait lasted {at_least}{format_two_units(length(longest))}"
-    return f"{lasted}. {CAUSE_THEN}: {audience.render(cause.summary)}"
+    length = ("at least " if longest.may_be_longer else "") + format_two_units(longest.length)
+    return f"Its longest wait lasted {length}. {CAUSE_THEN}: {audience.render(longest.cause.summary)}"
 
 
-def _cause_of_wait(past: PastJob, wait: StoryStep | UnrefusedWait) -> Finding | None:
-    if isinstance(wait, StoryStep):
-        return first_blocking_finding(past.shown_findings_of(wait))
-    middle = past.cause_in_middle_of(wait)
-    return None if middle is None else middle.cause
+def _length_in(step: StoryStep) -> int:
+    if step.end is not None:
+        return step.end.at - step.first_event.at
+    return sum(each.end.at - each.since.at for each in step.unrefused if each.end is not None)
+
+
+def _ended_waits_in(past: PastJob, step: StoryStep) -> Iterable[_EndedWait]:
+    """Return the waits of a step as its row has them: those without a rejection are added up by cause."""
+    if step.stage is not None:
+        cause = first_blocking_finding(past.shown_findings_of(step))
+        return [_EndedWait(_length_in(step), cause, past.may_have_begun_earlier(step))] if cause else []
+    by_cause: dict[Hashable, _EndedWait] = {}
+    for wait in step.unrefused[:MAX_MOMENTS]:
+        if wait.end is not None and (middle := past.cause_in_middle_of(wait)) is not None:
+            key = key_of_cause(middle.cause)
+            earlier = by_cause[key].length if key in by_cause else 0
+            length = earlier + wait.end.at - wait.since.at
+            by_cause[key] = _EndedWait(length, middle.cause, len(step.unrefused) > MAX_MOMENTS)
+    return by_cause.values()

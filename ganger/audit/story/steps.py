@@ -335,12 +335,12 @@ def _is_effect_of_previous_step(before: StoryStep, run: EventRun) -> bool:
 
 
 def _repeats_failure(run: EventRun, steps: Sequence[StoryStep]) -> bool:
-    """Return True for a warning about a job whose status has already reported its failure."""
-    own = (step.main_run for step in steps if step.main_run.is_of_subject)
-    failures = (
-        each for each in own if each.lifecycle_change is LifecycleChange.ENDED and each.is_blocking_event
-    )
-    return run.is_of_subject and run.is_blocking_event and run.lifecycle_change is None and any(failures)
+    """Return True for an Event with the reason and the message that the job's failure already has."""
+    if not (run.is_blocking_event and run.change and run.change.said):
+        return False
+    changes = filter(None, (step.main_run.change for step in steps))
+    words = run.change.said[-1]
+    return any(each.turn is LifecycleChange.ENDED and each.text.endswith(words) for each in changes)
 
 
 def _is_announced_by_previous_step(before: StoryStep, run: EventRun) -> bool:

@@ -66,7 +66,6 @@ def render_story(job: Ref, story: StoryPage, *, wide: bool = False, screen: Scre
         page.add_with_prefix(Text(), Text(headline, LABEL), hang=2, wraps=not screen.is_pipe)
         for line in durations:
             page.add_line(line)
-        page.add_blank_line()
     add_listing_table(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
 

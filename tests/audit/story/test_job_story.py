@@ -68,7 +68,7 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
         for each in build_story_page(excerpt).items
     ]
     assert told == [
-        ("Job tune wants 2 Pods, suspended", "controller"),
+        ("it is suspended (spec.suspend is true); Job tune wants 2 Pods, suspended", "controller"),
         ("Job tune resumed", None),
         (
             'job-controller says of Job tune: FailedCreate: pods "tune-0" is forbidden: exceeded quota: cap',
@@ -78,7 +78,7 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
         (
             (
                 f"default-scheduler says of Pod tune-0: Unschedulable: {NO_GPU} (the same for 1 other Pod)"
-                "; 2 failed attempts; it started after node large was created"
+                "; 2 rejections; it started after node large was created"
             ),
             "scheduling",
         ),

@@ -28,12 +28,12 @@ def log():
 @pytest.mark.parametrize(
     ("name", "job", "words"),
     [
-        ("full", "job/swdrain", "waits again"),
-        ("full", "sts/stsorph", "4s after stops; it was evicted once"),
-        ("full", "cronjob/cronbad", "Job cronbad-29980397, which waited 1s, and ran for 9s"),
-        ("gap", "deployment/dcrash", "11s after stops"),
-        ("gap", "job/susp2", "waited 19s, and ran for 25s"),
-        ("late", "job/loop", "the log lacks its first"),
+        ("full", "job/swdrain", "is waiting: its next Pod needs a node"),
+        ("full", "sts/stsorph", "(including 4s after it was stopped)"),
+        ("full", "cronjob/cronbad", "last created Job cronbad-29980397, which "),
+        ("gap", "deployment/dcrash", "is running.\nIt waited 17s (including 11s after it was stopped)"),
+        ("gap", "job/susp2", "is suspended.\nIt waited 19s (including 19s of startup), and ran for 25s"),
+        ("late", "job/loop", "The log does not cover its first"),
     ],
 )
 def test_the_summary_of_a_story(log, name, job, words):
@@ -76,4 +76,4 @@ def test_a_pruned_run_does_not_become_a_wait(tmp_path):
         prune(cluster, cluster.log.position_at(parse_rfc3339("2027-01-01T17:16:05Z")))
     with ganger.open(tmp_path / "a.db") as pruned:
         assert "never started" not in pruned.story("job/oom").summary
-        assert pruned.story("pod/orphan-0-xvgt9").summary.startswith("waited 16s")
+        assert "It waited 16s" in pruned.story("pod/orphan-0-xvgt9").summary

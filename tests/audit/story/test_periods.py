@@ -110,7 +110,9 @@ def test_the_crash_that_ends_a_job_is_no_wait(tmp_path):
     changes.insert(last + 1, {"type": "MODIFIED", "object": changes[last]["object"] | {"status": status}})
     with observed(tmp_path, changes) as cluster:
         story = build_story_page(Excerpt(cluster, Ref("Job", "default", "train")))
-    assert story.summary == "started at once, and ran for 1m; it was stopped by a failed container once"
+    standing, times = story.summary.splitlines()
+    assert standing.startswith("failed: ")
+    assert times == "It started at once, and ran for 1m. It was stopped by a failed container once"
     assert "kubelet says of Pod train-1: Failed; container main ended with exit code 137" in [
         each.facts[0] for each in story.items
     ]

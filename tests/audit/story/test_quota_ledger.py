@@ -106,7 +106,8 @@ def test_rivals_of_each_wait_are_the_admissions_in_its_flavor(record):
 
 def test_jobs_that_ended_while_it_ran_did_not_overtake_a_preempted_job(record):
     told = why_job(record, Ref.parse("Job/speech/hold"), position=1300)
-    assert told.findings[0].standing == "waits its turn"
+    assert told.findings[0].standing == "is waiting"
+    assert not told.findings[0].overtaking
 
 
 def dump_with_equal_priorities(record):
@@ -126,15 +127,13 @@ def without_uid_of_preemptor(objects):
     return json.loads(re.sub(r"UID: [-0-9a-f]+", "UID: UNKNOWN", json.dumps(objects)))
 
 
-@pytest.mark.parametrize(
-    ("is_named", "standing"), [(True, "waits its turn"), (False, "waits, and 1 later job overtook it")]
-)
-def test_in_a_dump_the_preemptor_did_not_overtake(record, is_named, standing):
+@pytest.mark.parametrize("is_named", [True, False])
+def test_in_a_dump_the_preemptor_did_not_overtake(record, is_named):
     """Only its uid tells the preemptor from an overtaker."""
     objects = dump_with_equal_priorities(record)
     if not is_named:
         objects = without_uid_of_preemptor(objects)
-    assert answer(objects, "Job/speech/hold").findings[0].standing == standing
+    assert bool(answer(objects, "Job/speech/hold").findings[0].overtaking) != is_named
 
 
 def test_an_older_job_with_a_new_workload_did_not_overtake(record):
@@ -142,7 +141,9 @@ def test_an_older_job_with_a_new_workload_did_not_overtake(record):
     for each in objects:
         if each["kind"] == "Job" and each["metadata"]["name"].startswith("urgent-"):
             each["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
-    assert answer(objects, "Job/speech/hold").findings[0].standing == "waits its turn"
+    finding = answer(objects, "Job/speech/hold").findings[0]
+    assert finding.standing == "is waiting"
+    assert not finding.overtaking
 
 
 @pytest.mark.parametrize(

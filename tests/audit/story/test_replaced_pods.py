@@ -79,8 +79,8 @@ def test_a_preempted_job_waits_until_its_pods_are_replaced(tmp_path):
     assert rest == [
         "Pod db-0 is Failed",
         (
-            "Pod db-0 deleted from n0; has waited at least 10m: its Pod does not exist; "
-            "as of 2026-06-01T00:10:00Z, statefulset-controller has not created 1 Pod; "
-            "ganger finds no cause in what it has read"
+            "Pod db-0 deleted from n0; has waited at least 10m: "
+            "statefulset-controller has not created its Pod; "
+            "as of 2026-06-01T00:10:00Z, ganger found no cause in the objects that it read"
         ),
     ]

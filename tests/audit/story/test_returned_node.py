@@ -29,6 +29,6 @@ def test_a_job_runs_again_when_its_node_is_back(sqlite_store):
     played.wait(0)
     cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(0))
     story = build_story_page(Excerpt(cluster, Ref("Job", "team", "train")))
-    assert (
-        story.summary == "waited 1m, and has run for at least 30m; the wait includes 1m after its first start"
-    )
+    standing, times = story.summary.splitlines()
+    assert standing.startswith("is running. Its longest wait lasted 1m. ")
+    assert times == "It waited 1m (including 1m after its first start), and has run for at least 30m"

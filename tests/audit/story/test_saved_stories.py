@@ -29,4 +29,4 @@ def test_a_story_fits_the_screen_without_blank_lines(width, capsys, monkeypatch)
     monkeypatch.setenv("COLUMNS", str(width))
     out = ganger("history", "compositepodgroup/rl", "--story", "-f", str(FOLDER / "tree.jsonl.zst"))[1]
     assert all(0 < len(line) <= width for line in out.splitlines()), out
-    assert "too few groups" in " ".join(out.split())
+    assert "needs 2 groups with enough members" in " ".join(out.split())

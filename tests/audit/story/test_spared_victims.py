@@ -16,10 +16,10 @@ def test_story_distinguishes_called_off_preemption_from_real_one(sqlite_store):
     staged = StagedFailures(EventLog(sqlite_store, "real"), 2).submit("blue/low", 2).run(10)
     staged.world.server.denied_namespaces.add("red")
     staged.submit("red/urgent", 2, priority=10).run(30)
-    called_off = "the preemption of 2 Pods by PodGroup/red/urgent was called off; they were not stopped"
+    called_off = "the preemption of 2 Pods by PodGroup/red/urgent was cancelled; they were not stopped"
     assert {each.partition(" (")[0] for each in preemptions(staged)} == {called_off}
     hidden = preemptions(staged, sees=lambda subject: "red/" not in subject)
-    assert all("was called off" in each and "urgent" not in each for each in hidden)
+    assert all("was cancelled" in each and "urgent" not in each for each in hidden)
     staged.world.server.denied_namespaces.clear()
     texts = preemptions(staged.run(600))
     assert texts[0].startswith(called_off)

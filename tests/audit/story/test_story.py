@@ -58,7 +58,7 @@ class World:
 
     def texts(self, subject=GANG):
         story = self.story(subject)
-        return [story.summary, *(each.text for each in story.items)]
+        return [story.summary.partition("\n")[2], *(each.text for each in story.items)]
 
 
 @pytest.fixture
@@ -78,16 +78,25 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
     for name in "abc":
         world.delete(POD, name, wait=3)
     assert world.texts() == [
-        "waited 3m30s, and ran for 3m20s",
-        "created: gang, minCount 3; waited 30s: it has no Pods",
-        "3 Pods were created (over 2m); waited 2m: it has too few Pods",
+        "It waited 3m30s, and ran for 3m20s",
+        "created: gang, minCount 3; waited 30s. Cause at the time: no Pod names it as its group",
+        "3 Pods were created (over 2m); waited 2m. Cause at the time: it needs 3 Pods, and only 2 exist",
         (
-            "waited 1m: Unschedulable: it needs 3 nodes with 1 cpu, and there is only 1; 1 failed attempt; "
+            "waited 1m. Cause at the time: it needs 3 nodes with 1 cpu, and there is only 1; 1 rejection; "
             "it started after node m was created"
         ),
         "3 Pods were bound to m, n",
         "3 Pods were deleted (over 6s)",
     ]
+
+
+def test_the_first_line_has_the_standing_and_the_cause_that_matters(world):
+    world.apply(node("n", cpu="1"), group("g", 2), member("a"), member("b"), wait=60)
+    cause = "it needs 2 nodes with 1 cpu, and there is only 1"
+    assert world.story().opening_lines(Ref.parse(GANG))[0] == f"PodGroup default/g cannot start: {cause}."
+    world.apply(node("m", cpu="1"), wait=5)
+    standing = world.story().summary.splitlines()[0]
+    assert standing == f"is running. Its longest wait lasted 1m. Cause at the time: {cause}."
 
 
 def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
@@ -99,10 +108,9 @@ def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
     world.delete(POD, "long", wait=50)
     world.delete(POD, "last", wait=30)
     assert world.texts()[3] == (
-        "waited 19m10s: Unschedulable: it needs room for 2 Pods of 1 cpu, and its nodes have room for 1; "
-        "changed at 2026-01-01T00:00:00Z: Pod old was created (position 2); "
-        "3 failed attempts; 2 later jobs started first; "
-        "Pod long used the needed resources longest (16m40s); it started after Pod last freed room"
+        "waited 19m10s. Cause at the time: it needs capacity for 2 Pods with 1 cpu each, and only 1 fits; "
+        "3 rejections; 2 later jobs started first; "
+        "Pod long used the needed resources longest (16m40s); it started after Pod last freed capacity"
     )
 
 
@@ -113,7 +121,7 @@ def test_deleted_gang_without_quorum_still_reports_too_few_pods(world, seconds):
     world.delete(POD_GROUP, "g", wait=5)
     (gated,) = (each for each in world.story().items if each.findings)
     answer = why(world.cluster, POD_GROUP, "default/g")
-    assert gated.findings[0].text == answer.findings[0].text == "it has too few Pods: 1 of 2 members exist"
+    assert gated.findings[0].text == answer.findings[0].text == "it needs 2 Pods, and only 1 exists"
 
 
 def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
@@ -121,10 +129,10 @@ def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
     world.delete(POD, "b", wait=500)
     assert world.texts()[3:] == [
         (
-            "waited 1m40s: Unschedulable: it needs 2 nodes with 1 cpu, and there is only 1; "
-            "1 failed attempt; then the cause changed"
+            "waited 1m40s. Cause at the time: it needs 2 nodes with 1 cpu, and there is only 1; "
+            "1 rejection; then the cause changed"
         ),
-        "Pod b deleted; has waited at least 8m20s: it has too few Pods",
+        "Pod b deleted; has waited at least 8m20s: it needs 2 Pods, and only 1 exists",
     ]
 
 
@@ -133,9 +141,12 @@ def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
     world.apply(group("g", 1), wait=60)
     world.apply(member("a"), wait=5)
     assert world.texts()[:3] == [
-        "waited 1m20s, and has run for at least 5s",
-        "Pod a created; waited 20s: it has scheduling gates",
-        "created: gang, minCount 1; waited 1m: its Pod has scheduling gates; then the gates were removed",
+        "It waited 1m20s, and has run for at least 5s",
+        "Pod a created; waited 20s. Cause at the time: it still has the scheduling gate example.com/hold",
+        (
+            "created: gang, minCount 1; waited 1m. Cause at the time: "
+            "its Pod still has the scheduling gate example.com/hold; then the gates were removed"
+        ),
     ]
 
 
@@ -143,10 +154,13 @@ def test_story_of_composite_includes_its_child_groups_and_pods(world):
     world.apply(node("n"), composite("top", 2), *group_with_pods("x", 2, [1, 1], parent="top"), wait=60)
     world.apply(*group_with_pods("y", 1, [1], parent="top"), *group_with_pods("stranger", 1, [1]), wait=5)
     assert world.texts("CompositePodGroup/default/top") == [
-        "waited 1m, and has run for at least 5s",
+        "It waited 1m, and has run for at least 5s",
         "created: gang, minGroupCount 2",
         "PodGroup x created: gang, minCount 2",
-        "2 Pods were created; waited 1m: it has too few groups",
+        (
+            "2 Pods were created; waited 1m. Cause at the time: "
+            "it needs 2 groups with enough members, and only 1 has enough"
+        ),
         "PodGroup y created: gang, minCount 1",
         "Pod y-0 created",
         "3 Pods were bound to n",
@@ -163,13 +177,13 @@ def test_story_of_composite_has_a_wait_for_each_group_that_blocks(world):
     world.delete(POD, "x-1", wait=40)
     facts = (fact for each in world.story("CompositePodGroup/default/top").items for fact in each.facts)
     assert [each for each in facts if "waited" in each] == [
-        "waited 1m: PodGroup x has too few Pods",
-        "waited 2m: PodGroup y has too few Pods",
+        "waited 1m. Cause at the time: PodGroup x needs 2 Pods, and only 1 exists",
+        "waited 2m. Cause at the time: PodGroup y needs 2 Pods, and only 1 exists",
         (
-            "waited 30s: Unschedulable: it needs room for 4 Pods of 1 cpu, "
-            "and its nodes have room for 3, even without other jobs"
+            "waited 30s. Cause at the time: it needs capacity for 4 Pods with 1 cpu each, "
+            "and only 3 will fit, even on empty nodes"
         ),
-        "has waited at least 40s: PodGroup x has too few Pods",
+        "has waited at least 40s: PodGroup x needs 2 Pods, and only 1 exists",
     ]
 
 
@@ -185,7 +199,7 @@ def test_deleted_composite_still_reports_its_missing_quorum(world):
     before = why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text
     for kind, name in ((POD, "x-0"), (POD_GROUP, "x"), (COMPOSITE_POD_GROUP, "top")):
         world.delete(kind, name)
-    assert "top needs 2 groups with a quorum, and has 1" in before
+    assert "needs 2 groups with enough members, and only 1" in before
     assert why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text == before
 
 
@@ -194,8 +208,9 @@ def test_story_splits_waits_without_attempt_by_cause(world):
     world.apply(member("b", schedulingGates=[{"name": "example.com/hold"}]), wait=60)
     world.apply(member("b"), wait=5)
     assert world.texts()[2] == (
-        "2 Pods were created (over 10m); waited 10m: it has too few Pods; "
-        "waited 1m: 1 of its 2 Pods has scheduling gates; then the gates were removed"
+        "2 Pods were created (over 10m); waited 10m. Cause at the time: it needs 2 Pods, and only 1 exists; "
+        "waited 1m. Cause at the time: 1 of its 2 Pods still has the scheduling gate example.com/hold; "
+        "then the gates were removed"
     )
 
 
@@ -207,11 +222,8 @@ def test_an_endless_pod_that_came_after_the_attempt_has_a_line_with_its_time(wor
     wait = world.story().items[-1]
     assert "latecomer" not in wait.findings[0].text
     assert wait.facts[-2:] == (
-        (
-            "as of 2026-01-01T00:02:00Z, Pod default/latecomer is in the way, "
-            "and does not end (restartPolicy: Always)"
-        ),
-        "by default, Pods run until they are deleted; give batch Pods restartPolicy: Never",
+        ("as of 2026-01-01T00:02:00Z, Pod default/latecomer is in the way, and runs until it is deleted"),
+        "a Pod finishes by itself only with restartPolicy Never or OnFailure",
     )
 
 
@@ -223,8 +235,8 @@ def test_a_pod_is_not_blamed_for_the_gate_of_another_member(world):
         member("b", schedulingGates=[{"name": "example.com/hold"}]),
         wait=60,
     )
-    assert world.texts("Pod/default/a")[1].endswith(": another Pod of its gang has scheduling gates")
-    assert world.texts("Pod/default/b")[1].endswith(": it has scheduling gates")
+    assert ": another Pod of its gang still has the scheduling gate" in world.texts("Pod/default/a")[1]
+    assert ": it still has the scheduling gate" in world.texts("Pod/default/b")[1]
 
 
 def test_a_tree_waits_while_it_is_below_its_minimum(world):
@@ -233,7 +245,8 @@ def test_a_tree_waits_while_it_is_below_its_minimum(world):
     world.delete(POD, "b-0")
     world.apply(pod("b-1", cpu="2", group="b"), wait=3600)
     summary = world.story("CompositePodGroup/default/top").summary
-    assert summary.startswith("ran for 1m, and waits again; it has waited at least 1h in all")
+    assert summary.startswith(("is waiting: ", "cannot start: "))
+    assert "It ran for 1m, and has waited at least 1h" in summary
 
 
 def test_story_reports_time_below_minimum_and_min_count_change(world):
@@ -242,10 +255,9 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.apply(group("g", 1), wait=60)
     summary, *rows = world.texts()
     assert (
-        summary == "waited 2m, and has run 2 times, for at least 2m in all; "
-        "the wait includes 2m after stops; "
-        "for 2m, only some of its Pods had nodes; "
-        "it was stopped by the deletion of a Pod once"
+        summary
+        == "It waited 2m (including 2m after it was stopped), and has run twice, for at least 2m in total. "
+        "It was stopped by the deletion of a Pod once"
     )
     assert rows[-1] == "went from a minCount of 2 to 1"
 
@@ -260,12 +272,12 @@ def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
     prune(world.cluster, position)
     world.cluster = Cluster.open(world.cluster.log.store, "default", clock=world.clock)
     summary, *rows = world.texts()
-    (wait,) = (each for each in rows if "attempt" in each)
+    (wait,) = (each for each in rows if "rejection" in each)
     assert wait.startswith(
-        "waited at least 2m: Unschedulable: "
-        "it needs room for 3 Pods of 1 cpu, and its nodes have room for 1; at least "
+        "waited at least 2m. Cause at the time: "
+        "it needs capacity for 3 Pods with 1 cpu each, and only 1 fits; at least "
     )
-    assert summary.endswith("the log has only some events")
+    assert "The log has only some of the events before" in summary
 
 
 MEMBERS, RIVALS = st.sampled_from("abc"), st.sampled_from(["r1", "r2", "r3"])
@@ -323,7 +335,7 @@ def _check_pod_counts(items, own):
 def _check_waits(items, own, log):
     failed = [e for e in own if isinstance(e.payload, ev.GroupAttempted) and e.payload.outcome != "scheduled"]
     rows = [each for each in items if each.type == "GroupAttempted"]
-    assert [_number(r"(\d+) failed attempt", each.text) for each in rows] == [each.count for each in rows]
+    assert [_number(r"(\d+) rejection", each.text) for each in rows] == [each.count for each in rows]
     assert sum(each.count for each in rows) == len(failed)
     pods = (msgspec.json.decode(e.payload.object) for e in log if isinstance(e.payload, ev.PodAdded))
     urgent = {each["metadata"]["uid"] for each in pods if each["spec"].get("priorityClassName")}
@@ -346,7 +358,7 @@ def _check_waits(items, own, log):
             elif isinstance(event.payload, ev.PodBound) and created[event.payload.pod] > own[0].at:
                 later.add(event.payload.uid)
         assert _number(r"(\d+) later job", row.text) == len(later - urgent), row.text
-        assert end.at == begin.at or row.text.startswith(f"waited {format_two_units(end.at - begin.at)}:")
+        assert end.at == begin.at or row.text.startswith(f"waited {format_two_units(end.at - begin.at)}.")
 
 
 def _number(pattern, text):
@@ -411,7 +423,10 @@ def test_a_tree_that_is_created_object_by_object_has_no_rounds(world):
     world.wait(60)
     assert world.texts("CompositePodGroup/default/top")[2:] == [
         "3 PodGroups were created",
-        "3 Pods were created; has waited at least 1m: it has too few groups",
+        (
+            "3 Pods were created; has waited at least 1m: "
+            "it needs 4 groups with enough members, and only 3 have enough"
+        ),
     ]
 
 
@@ -419,5 +434,5 @@ def test_the_details_of_a_wait_stand_below_that_wait(world):
     world.apply(node("n"), group("g", 2), member("a"), wait=600)
     world.apply(member("b", schedulingGates=[{"name": "example.com/hold"}]), wait=60)
     world.apply(member("b"), wait=5)
-    text = render_story(world.story()).plain
-    assert text.index("too few Pods") < text.index("1 of 2 members exist") < text.index("waited 1m: ")
+    text = render_story(Ref.parse(GANG), world.story()).plain
+    assert text.index("waited 10m") < text.rindex("it needs 2 Pods") < text.index("waited 1m. ")

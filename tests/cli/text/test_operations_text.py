@@ -40,6 +40,7 @@ NIGHT = Changes(
     unexplained=jobs(JobHarm.CANNOT_START, "ads/typo"),
     notes=("The record begins at 2026-03-01T08:00:00Z.",),
 )
+LABELS = {"WHAT", "EFFECT", "effect:"}
 
 
 def text_of(answer, screen=PIPE):
@@ -48,8 +49,16 @@ def text_of(answer, screen=PIPE):
 
 @pytest.mark.parametrize("zone", ["JST-9"], indirect=True)
 def test_times_are_in_the_zone_in_which_since_is_read(zone):
-    assert "From 3 Mar 03:00 to 3 Mar 16:00 JST" in text_of(NIGHT)
+    assert "Period: 3 Mar 03:00 to 16:00 JST" in text_of(NIGHT)
     assert "06:02-06:20" in text_of(NIGHT)
+
+
+def test_the_first_line_names_a_single_change_with_its_worst_harm():
+    headline = text_of(replace(NIGHT, operations=(CORDON,))).splitlines()[0]
+    assert (
+        headline
+        == "Node h100-02 was cordoned, and nlp/wide, nlp/tp were stopped (2 more jobs were affected)."
+    )
 
 
 @pytest.mark.usefixtures("zone")
@@ -62,13 +71,15 @@ def test_golden_text_in_each_layout(golden):
 def test_each_width_fits_and_loses_no_word(width):
     text = text_of(NIGHT, Screen(width))
     assert max(map(len, text.splitlines())) <= width
-    assert set(text.split()) | {"WHAT"} == set(text_of(NIGHT).split())
+    assert set(text.split()) - LABELS == set(text_of(NIGHT).split()) - LABELS
 
 
 @pytest.mark.parametrize("operations", [(), NIGHT.operations])
 def test_incomplete_answer_claims_nothing_without_saying_so(operations):
     text = text_of(replace(NIGHT, operations=operations, unexamined=("A gap is open.",)), Screen(200))
-    (claim,) = (line for line in text.splitlines() if "no harm found" in line)
-    assert "but not all was examined" in claim
+    (claim,) = (line for line in text.splitlines() if "no harm found" in line.lower())
+    assert "in what was examined" in claim or "incomplete" in claim
+    assert "the search was incomplete" in text.splitlines()[0]
+    assert text.count("incomplete") == 1
     assert "No change explains" not in text
     assert "Not examined: A gap is open." in text
