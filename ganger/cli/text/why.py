@@ -34,6 +34,7 @@ from ganger.interpreting.describing.figures import (
     VerdictKind,
     format_subject,
 )
+from ganger.interpreting.findings.codes import Trait
 from ganger.why.answer import detail_lines
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import (
@@ -184,11 +185,7 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
     if (cause := explanation.cause) is not None and (explanation.tree is not None or len(cause.path) > 1):
         names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
         page.add_field_if_set("Decided by" if explanation.hold is None else "Gated by", names)
-    if (
-        in_doubt
-        and not explanation.placed
-        and (past or explanation.note not in headline_of(explanation).clauses)
-    ):
+    if in_doubt and not explanation.placed and (past or not _is_note_in_headline(explanation)):
         page.add_field_if_set("Then" if past else "Now", note_not_yet_shown(explanation))
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
         queued = format_subject(explanation.entity), describe_wait_time_and_attempts(explanation, exact=exact)
@@ -218,6 +215,13 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
             "Since" if scheduled else "Created",
             format_past_time(explanation, explanation.since, exact=exact).removeprefix("at "),
         )
+
+
+def _is_note_in_headline(answer: Explanation) -> bool:
+    """Return True if the note stands below the headline, or describes the gate that the headline names."""
+    is_gate_the_cause = any(each.has(Trait.GATE) for each in answer.findings[:1])
+    is_about_gate = is_gate_the_cause and answer.verdict is VerdictKind.GATED
+    return is_about_gate or answer.note in headline_of(answer).clauses
 
 
 def _eviction_label_and_text(answer: Explanation, evicted: Eviction, *, exact: bool) -> tuple[str, str]:

@@ -20,9 +20,11 @@ from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
 from ganger.interpreting.workloads.read_scope import (
     ASK_A_SERVER,
     DUMP_COMMAND,
+    describe_unreadable,
     forbidden_resources,
     is_listing_forbidden,
     may_be_excerpt,
+    unreadable_kinds_affecting,
 )
 from ganger.why.case.case import Case
 from ganger.why.case.message_causes import names_cause
@@ -79,11 +81,18 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
     if doubt.topic is Topic.NO_CAUSE:
         return [reported, *others]
     if doubt.code == Code.SCHEDULING_NOT_JUDGED:
-        doubt = replace(doubt, summary=("ganger cannot confirm the scheduler's reason",))
+        doubt = replace(doubt, summary=(_describe_unconfirmed(case, doubt),))
         # The note about missing rights says it.
         if _fits_with_no_specific_doubt(case) or is_listing_forbidden(case.state, NODE):
             doubt = replace(doubt, ends_with=(reported.code,))
     return with_repeats([reported, doubt, *others])
+
+
+def _describe_unconfirmed(case: Case, doubt: Finding) -> str:
+    unreadable = unreadable_kinds_affecting(case.state, case.ref.namespace)
+    kinds = [kind for kind in unreadable if kind in doubt.not_judged]
+    because = f", because {describe_unreadable(kinds)}" if kinds else ""
+    return f"ganger cannot confirm the scheduler's reason{because}"
 
 
 def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]:
@@ -121,7 +130,16 @@ def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]
     reported = _reported_cause_finding(Stage.SCHEDULING, (summary,), (clause,), step)
     remedy = heed_message_or_read_log(case, Stage.SCHEDULING, said, reported.remedies[0])
     reported = replace(reported, said=said, remedies=(remedy,))
-    return [reported, *(each for each in rest if each.topic is not Topic.NO_CAUSE)]
+    others = (each for each in rest if each.topic is not Topic.NO_CAUSE)
+    return with_repeats([reported, *(_ending_with_message(each, reported) for each in others)])
+
+
+def _ending_with_message(finding: Finding, reported: Finding) -> Finding:
+    """A scheduler's silence adds nothing to its own message, unless it may have to be started."""
+    may_be_down = any(each.kind is Fix.START_SCHEDULER for each in finding.remedies)
+    if finding.code != Code.SCHEDULING_NO_SCHEDULER or may_be_down:
+        return finding
+    return replace(finding, ends_with=(*finding.ends_with, reported.code))
 
 
 def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:

@@ -144,7 +144,8 @@ def _summary_of_refusal(case: Case, cause: RootCause) -> Phrase:
         return describe_too_few_members(case, group)
     if group.subject == case.ref.subject:
         return cause.summary
-    return Ref.parse(group.subject), " does not fit because ", *cause.summary
+    member = ("a Pod of ",) if cause.kind is CauseKind.RESOURCES else ()
+    return *member, Ref.parse(group.subject), " does not fit because ", *cause.summary
 
 
 def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> Finding:
@@ -168,7 +169,7 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
         )
         if is_countable or repeats_disk:
             clauses = cause.remarks
-    elif cause is not None and finding.needs_change:
+    elif cause is not None and (finding.needs_change or _preempts_nothing(analysis)):
         finding, clauses = replace(finding, summary=_summary_of_refusal(case, cause)), cause.details
     finding = replace(finding, clauses=(*clauses, *finding.clauses), refusal=refusal)
     if cause is not None:
@@ -184,6 +185,12 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
     if shortage is None:
         return finding
     return replace(finding.with_shortage(shortage), never=shortage.never and finding.needs_change)
+
+
+def _preempts_nothing(analysis: Analysis) -> bool:
+    """Return whether the scheduler awaits a preemption that has no victims, and so cannot end the cause."""
+    has_no_victims = analysis.preemption is not None and not (analysis.preemption.victims or analysis.awaited)
+    return analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION and has_no_victims
 
 
 def _kind_of_refusal(analysis: Analysis) -> Refusal:
