@@ -78,7 +78,7 @@ def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
         assert "waits for broken.example.com to make a volume for PersistentVolumeClaim x" in answer["note"]
         page = api.client.get(f"/ui{path}").text
         assert "WaitingOnBinding:" in page
-        assert not [text for text in ("1 running", "runs 1", "so far") if text in page]
+        assert not [text for text in ("1 running", "runs 1", "running on 1") if text in page]
     table = api.client.get(
         "/apis/scheduling.k8s.io/v1beta1/podgroups",
         headers={"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"},
@@ -96,6 +96,6 @@ def test_why_gives_a_cause_not_a_wait_for_a_preemption_without_victims(
     run_scenario(sqlite_store, read_scenario(file), "default")
     monkeypatch.setenv("GANGER_STORE", str(sqlite_store.engine.url.database))
     text = Ganger(capsys, monkeypatch)("why", "podgroup/crew", "--level", "2").out
-    assert "Because" in text
-    assert "until its victims" not in text
+    assert "PersistentVolumeClaim data is ReadWriteOncePod" in text.partition("Details")[0]
+    assert "until the preempted Pods" not in text
     assert "WaitingOnPreemption:" in api.client.get("/ui/namespaces/default/podgroups/crew").text

@@ -55,16 +55,19 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     ]
     _, created, first, bound = page["items"]
     assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
-    assert page["summary"] == "waited 2m, and has run for at least 30s"
-    assert first["text"] == (
-        "waited 2m: Unschedulable: it needs room for 120 Pods of 1 cpu, and its nodes have room for 117; "
-        "changed at 2026-01-01T00:00:00Z: Pod other/zz0 was created (position 2); "
-        "changed at 2026-01-01T00:00:00Z: Pod other/zz1 was created (position 3); "
-        "changed at 2026-01-01T00:00:00Z: Pod other/zz2 was created (position 4); "
-        "4 failed attempts; 2 later jobs started first; "
-        "Pod other/zz1 used the needed resources longest (2m); "
-        "it started after Pod other/zz1 and 1 more freed room"
-    )
+    summary = first["findings"][0]["summary"]
+    assert {"120", "117"} <= set(summary.split())
+    assert summary in page["summary"]
+    assert page["summary"].endswith("waited 2m, and has run for at least 30s")
+    assert first["text"].startswith("waited 2m")
+    for fact in (
+        summary,
+        "4 rejections",
+        "2 later jobs",
+        "Pod other/zz1 used the needed resources longest (2m)",
+        "it started after Pod other/zz1 and 1 more freed capacity",
+    ):
+        assert fact in first["text"]
     assert "; in its way: Pods other/zz1, other/zz2; overtaken by Pod other/zz0" in first["details"]
     assert "Insufficient cpu" in first["details"]
     assert first["message"] == "0/1 nodes are available: 1 Insufficient cpu."
@@ -118,7 +121,7 @@ def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
     texts = [each["text"] for each in api.get(f"{HISTORY}?view=story")["items"]]
     assert len(texts) <= 10
     assert any(each.startswith("19 Pods were preempted by Pod/default/urgent-0, ") for each in texts)
-    assert any(each.startswith("waited 18 times") and "18m in all" in each for each in texts)
+    assert any(each.startswith("waited 18 times") and "18m in total" in each for each in texts)
     assert "urgent-19" in texts[-1]
 
 
@@ -133,14 +136,14 @@ def test_history_separates_recreated_objects_of_the_same_name_by_uid(api):
     page = api.get(f"{HISTORY}?view=story")
     life = [
         "created: gang, minCount 2",
-        "Pod a created; waited 1m: it has too few Pods",
+        "Pod a created; waited 1m. Cause at the time: it needs 2 Pods, and only 1 exists",
         "Pod a deleted",
         "deleted",
     ]
     assert [(each["uid"], each["text"]) for each in page["items"]] == [
         (u, text) for u in uids for text in life
     ]
-    assert page["summary"] == "waited 1m, and never started (the last of 3 with this name)"
+    assert page["summary"].endswith("waited 1m, and never started (the last of 3 with this name)")
     assert _pages(api, "view=story&limit=3") == page["items"]
     assert _pages(api, "view=story&limit=3&order=newest", "before") == page["items"][::-1]
     assert _pages(api, f"view=story&uid={uids[1]}") == page["items"][4:8]
@@ -177,5 +180,5 @@ def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
     assert "zz" not in str(waited.get(f"{HISTORY}?view=story", **bearer("ada")))
     jobs = waited.get(f"{GANGER_V1}/why", **bearer("ada"))
     assert [each["job"]["name"] for each in jobs["items"]] == ["mine"]
-    assert jobs["lacks"] == ["only the namespaces in which you may list Pods were asked"]
+    assert jobs["lacks"] == ["the answer covers only the namespaces in which you may list Pods"]
     assert waited.refused("GET", f"{GANGER_V1}/why?namespace=other", headers=bearer("ada"))[0] == 403

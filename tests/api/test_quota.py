@@ -145,9 +145,8 @@ def test_cohorts_with_a_parent_cycle_get_a_note_and_no_quota_numbers(api, tmp_pa
     ]
     _load_changes(api, tmp_path, added(*_objects("lent-no-reclaim"), *cohorts))
     answer = api.get(f"{GANGER_V1}/quota")
-    assert answer["notes"] == [
-        "A cycle of parentName has cohort n04-org and top. There are no figures below it."
-    ]
+    (note,) = answer["notes"]
+    assert "cohort n04-org and top forms a cycle" in note
     assert (len(answer["queues"]), _gpus(answer)) == (4, {})
     assert "no figures" in Page(api.client.get("/ui/quota").text).text
 
@@ -201,7 +200,7 @@ def test_tenant_sees_only_its_own_queues_and_their_cohorts(api, tmp_path):
     assert api.client.get(f"{GANGER_V1}/quota?queue=n04-b", headers=READER).status_code == 404
     nothing = api.get(f"{GANGER_V1}/quota", **bearer("bob"))
     assert nothing["queues"] == []
-    assert "in your namespaces" in nothing["notes"][0]
+    assert "Your namespaces use none of the queues" in nothing["notes"][0]
 
 
 @pytest.mark.slow

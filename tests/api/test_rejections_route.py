@@ -154,7 +154,7 @@ def test_user_who_may_not_ask_why_gets_no_cause_even_from_the_cache(api):
     ("query", "note"),
     [
         ("namespace=labs", "Other namespaces have rejections: lab, default."),
-        ("namespace=default&cause=resources", "The rejections have only other causes: scheduling.resources."),
+        ("namespace=default&cause=resources", "The rejections have other causes: scheduling.resources."),
         ("until=2025-12-31", "The period ends at 2025-12-31T00:00:00Z, before the log begins at 2026"),
     ],
 )

@@ -64,7 +64,7 @@ def test_each_remedy_links_to_a_page_with_its_simulated_effects(api: Api, at: in
     assert "train starts after 30s instead of after 150m." in pages["raisePriority"]
     assert "2 Pods preempted" in pages["raisePriority"]
     assert "2 Pods deleted" in pages["delete"]
-    for text in ("No other job loses. 1 other job gains.", "waits 3h less", "kind: Node"):
+    for text in ("No other job is worse off. 1 other job is better off.", "waits 3h less", "kind: Node"):
         assert text in pages["addNodes"]
 
 
@@ -76,7 +76,7 @@ def test_wait_remedy_has_no_whatif_link_and_changes_nothing(api: Api, at: int) -
     path = f"{GANG}/whatif?at={at}&change=waitForJobs"
     tried = api.get(f"{GANGER_V1}{path}")
     assert (tried["delete"], tried["losses"], tried["startWith"]) == ([], [], tried["startWithout"])
-    assert "Waiting changes nothing: train starts after 150m." in Page(api.client.get(f"/ui{path}").text).text
+    assert "If you only wait, train starts after 150m." in Page(api.client.get(f"/ui{path}").text).text
 
 
 @pytest.mark.slow
@@ -103,8 +103,8 @@ def test_remedies_in_an_observed_cluster_can_be_simulated(api: Api, name: str, p
         pages += _whatif_pages(api, f"/ui{path}?at={cluster.position if past else ''}").values()
     assert pages
     for text in pages:
-        assert "Without the change it does not start." in text, text[:600]
-        assert "ganger schedules in both" in text
+        assert "Without the remedy, it does not start." in text, text[:600]
+        assert "They use ganger's scheduler" in text
 
 
 def test_unhelpful_change_returns_404_listing_the_helpful_ones(api: Api, at: int) -> None:

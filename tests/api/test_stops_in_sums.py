@@ -76,7 +76,7 @@ def test_story_and_report_agree(preempted):
     assert any("stop 1: it was preempted by Pod hot after 40m" in item.facts for item in story.items)
     report = build_report(build_projection(preempted.served.cluster), by="job")
     assert report.total.stops_by_cause == {"preemptedByScheduler": 1}
-    assert "After stops, they waited 30m in all" in render_report(report, "job").plain
+    assert "waited 30m in total to run again" in render_report(report, "job").plain
     header, gang, _ = csv.reader(report_csv(report, "job").splitlines())
     assert header[21:25] == ["stage", "stops", "wait_after_stops_hours", "stops_preempted_by_scheduler"]
     assert list(map(float, gang[22:25])) == [1, pytest.approx(0.5, abs=0.001), 1]

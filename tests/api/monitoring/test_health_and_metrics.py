@@ -49,7 +49,7 @@ def test_failed_change_feed_of_the_store_fails_readyz(api: Api) -> None:
     reply = api.client.get("/readyz")
     assert (reply.status_code, reply.text) == (
         503,
-        "[-]what other processes append is not noticed: the store x cannot be reached",
+        "[-]what other processes append cannot be followed: the store x cannot be reached",
     )
 
 

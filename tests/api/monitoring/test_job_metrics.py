@@ -11,6 +11,7 @@ from ganger.api.access import AccessPolicy
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.record.progress import RecorderProgress
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
@@ -163,7 +164,7 @@ def test_simulated_cluster_exports_no_unstarted_job_metrics(api):
 def test_why_page_lists_unstarted_jobs_by_cause_with_links(recorded):
     every = Page(recorded.client.get("/ui/why?namespace=").text).text
     assert "3 jobs have not started" in every
-    assert "creation.serviceAccountMissing 3 jobs" in every
+    assert f"{cause_title('creation.serviceAccountMissing')} 3 jobs" in every
     one = recorded.client.get("/clusters/default/ui/why?namespace=own").text
     assert "1 job in namespace own has not started" in Page(one).text
     assert 'id="creation.serviceAccountMissing"' in one
@@ -171,7 +172,7 @@ def test_why_page_lists_unstarted_jobs_by_cause_with_links(recorded):
     assert f'href="{link}"' in one
     assert "ServiceAccount" in recorded.client.get(link).raise_for_status().text
     without_pods = recorded.client.get("/ui/why?namespace=idle").text
-    assert "Cannot tell whether a job in namespace idle waits" in without_pods
+    assert "Cannot tell whether a job in namespace idle is waiting" in without_pods
 
 
 @pytest.mark.parametrize("path", ["/ui", "/ui/why"])

@@ -116,7 +116,7 @@ def test_chart_counts_jobs_and_gpus_not_yet_admitted_by_kueue(either: Api) -> No
 
 
 def test_cpu_chart_warns_that_queued_jobs_mostly_have_no_pods(backlog: Api) -> None:
-    assert "A job that waits in a queue mostly has none" in _page(backlog, "/ui?resource=cpu").text
+    assert "waiting in a queue have no Pods yet" in _page(backlog, "/ui?resource=cpu").text
 
 
 @pytest.mark.slow
@@ -143,7 +143,7 @@ def test_cached_job_list_is_refreshed_after_a_new_pod(api: Api) -> None:
 
 
 def test_running_link_on_home_page_lists_only_running_jobs(backlog: Api) -> None:
-    text = _html(backlog, _link(_html(backlog, "/ui"), "running <span[^/]*/span>"))
+    text = _html(backlog, _link(_html(backlog, "/ui"), "Running <span[^/]*/span>"))
     assert re.findall(r'<td data-of="job"><a [^>]*>([^<]+)', text) == ["old"]
 
 
@@ -152,18 +152,18 @@ def test_timed_out_page_names_omitted_parts_and_links_to_full_check(either: Api)
     either.served.pages.patience_s = 0
     text = _html(either, "/ui")
     for said in (
-        "Cannot tell whether a job waits: not all were checked",
+        "Cannot tell whether a job is waiting: not all jobs were checked",
         f"{COPIES + 1} jobs that may wait were not checked in time",
-        "1+ job runs",
-        "The chart leaves out the jobs that wait in a queue",
+        "1+ job is running",
+        "The chart leaves out the jobs that are waiting in a queue",
     ):
         assert said in Page(text).text
-    assert "The report is left out" in _page(either, "/ui/report").text
+    assert "for the report took too long" in _page(either, "/ui/report").text
     whole = _page(either, _link(text, "Check all jobs")).text
     assert f"{COPIES + 1} jobs have not started" in whole
     assert "not yet admitted" in whole
     assert "checked in time" not in _page(either, "/ui").text
-    assert "in time" not in whole.replace("point in time", "")
+    assert not re.search("checked in time|took too long", whole)
 
 
 def test_totals_of_partly_checked_jobs_are_shown_as_lower_bounds(
@@ -174,7 +174,7 @@ def test_totals_of_partly_checked_jobs_are_shown_as_lower_bounds(
     monkeypatch.setattr(CheckTimeLimit, "allows_another", lambda limit: next(turns, None) or allows(limit))
     backlog.served.pages.patience_s = 0
     text = _page(backlog, "/ui").text
-    assert f"At least 2 jobs have not started. {COPIES - 1} more may wait." in text
+    assert f"At least 2 jobs have not started. {COPIES - 1} more may be waiting." in text
     assert "16+ GPUs requested and waiting" in text
 
 
@@ -211,7 +211,7 @@ def test_interrupted_report_projection_resumes_to_the_same_result(backlog: Api, 
 def test_page_of_job_without_pods_has_chart_node_map_and_links(either: Api) -> None:
     text = _html(either, TRAIN)
     assert 'class="plot"' in text
-    assert re.search(r"What its Pods would find on the nodes.* There is room for 2", Page(text).text)
+    assert re.search(r"Where its Pods would fit.* The nodes can take 2", Page(text).text)
     assert "used by old" in text
     assert _link(text, "Job old") == _link(text, "Job n04/old") == "/ui/namespaces/n04/job/old"
     assert "Job n04/sweep-1" in _page(either, _link(text, "ClusterQueue n04-a")).text
@@ -235,7 +235,7 @@ def test_quota_page_paginates_its_queues_and_their_waiting_jobs(
     backlog: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(quota, "JOBS_PER_PAGE", 3)
-    every = _link(_html(backlog, "/ui/quota"), f"All {COPIES + 1} jobs that wait")
+    every = _link(_html(backlog, "/ui/quota"), f"All {COPIES + 1} jobs that are waiting")
     names = _on_all_pages(backlog, every, r">Job n04/([^<]+)")
     assert names == ["train", *(f"sweep-{number + 1}" for number in range(COPIES))]
     monkeypatch.setattr(quota, "QUEUES_PER_PAGE", 2)
@@ -252,7 +252,7 @@ def test_tenant_sees_only_queued_jobs_of_its_own_namespaces(backlog: Api, tmp_pa
         require_tokens(backlog, tmp_path, ada={"namespaces": [namespace]})
         text = _html(backlog, "/ui?after=0", "ada")
         assert ["sweep-1" in text, "n04" in text, "not yet admitted" in text] == [waits] * 3
-        assert "only those of your namespaces are counted" in text
+        assert "Only the waiting jobs of your namespaces are counted" in text
 
 
 @pytest.fixture
@@ -279,7 +279,7 @@ def test_timed_out_home_page_notes_that_longest_waits_are_omitted(api: Api) -> N
         api.served.cluster.apply([node(name)])
         api.clock.advance_to(api.clock.now() + SECOND)
     api.served.pages.patience_s = 0
-    assert "The longest waits are left out" in _page(api, "/ui").text
+    assert "Finding the longest waits took too long" in _page(api, "/ui").text
 
 
 @pytest.mark.slow
@@ -292,7 +292,7 @@ def test_home_page_of_recorded_kueue_day_links_to_ten_longest_waits(
     links = [each for each in _page(api, "/clusters/day/ui").links if "/namespaces/" in each]
     assert len(links) == 10
     text = _html(api, links[0])
-    assert ">Waits" in text
+    assert ">Waiting" in text
     rivals = re.findall(
         pattern := r'<li><a href="[^"]*">(Job [^<]+)</a>(?: <span class="faint">overtook|</li>)', text
     )
@@ -304,5 +304,5 @@ def test_home_page_of_recorded_kueue_day_links_to_ten_longest_waits(
 def test_home_page_warns_that_a_filtered_namespace_does_not_exist(either: Api) -> None:
     text = _html(either, "/ui?namespace=n4")
     assert 'there is no namespace "n4" among those that were read' in unescape(text)
-    assert "No job in namespace n4 is known to wait." in text
+    assert "No job in namespace n4 is known to be waiting." in text
     assert f"{COPIES + 1} jobs</b> in namespace n04" in _html(either, "/ui?namespace=n04+")

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.store.engine import Store
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
@@ -67,8 +68,9 @@ def test_filters_select_rows_on_all_pages(
 
 def test_bars_count_until_the_moment_and_link_to_their_cause(decided: Api) -> None:
     page = Page(decided.client.get(PAGE).text)
-    assert "scheduling.resources 2 times, 2 jobs, 2 stuck such as PodGroup default/wide: " in page.text
-    assert "scheduling.resourceAbsent 1 time, 1 job, 1 stuck" in page.text
+    short, absent = map(cause_title, ("scheduling.resources", "scheduling.resourceAbsent"))
+    assert f"{short} 2 rejections of 2 jobs, 2 stuck For example, PodGroup default/wide: " in page.text
+    assert f"{absent} 1 rejection of 1 job, 1 stuck" in page.text
     assert f"{PAGE}?cause=scheduling.resources" in page.links
     assert "1 rejection of 1 job" in decided.client.get(f"{PAGE}?at=-150m").text
 
@@ -79,11 +81,11 @@ def test_bars_count_only_the_end_of_a_long_log_unless_asked(
     monkeypatch.setattr("ganger.api.pages.decisions._COUNTED_EVENTS", 2)
     page = Page(decided.client.get(PAGE).text)
     assert "1 rejection of 1 job" in page.text
-    assert re.search("Causes are counted since [^.]*03:00", page.text)
+    assert re.search("These counts begin on [^.]*03:00", page.text)
     (link,) = (each for each in page.links if "since=" in each)
     whole = Page(decided.client.get(link).text)
     assert "3 rejections of 3 jobs" in whole.text
-    assert "counted since" not in whole.text
+    assert "These counts begin" not in whole.text
     assert "1 rejection of 1 job" in decided.client.get(f"{PAGE}?until=today+00:30").text
 
 
@@ -144,6 +146,6 @@ def test_late_page_says_what_was_not_examined_and_offers_more_time(decided):
     decided.served.pages.patience_s = 0
     page = Page(decided.client.get(PAGE).text)
     assert "Pod default/big not examined: Insufficient cpu" in page.text
-    assert "not examined 3 times" in page.text
+    assert "Not examined 3 rejections" in page.text
     (link,) = (each for each in page.links if "check=all" in each)
     assert "not examined" not in decided.client.get(link).text

@@ -100,7 +100,7 @@ def test_an_unknown_state_is_refused(api: Api) -> None:
 @pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("gpus", "outlook", "marked", "resource", "tone"),
-    [(8, "waits its turn", "a", "cpu", "held"), (16, "cannot start", "b", "GPUs", "bad")],
+    [(8, "Waiting", "a", "cpu", "held"), (16, "Cannot start", "b", "GPUs", "bad")],
 )
 def test_a_tree_has_the_group_resource_and_colour_of_its_headline(
     api: Api, gpus: int, outlook: str, marked: str, resource: str, tone: str
@@ -112,7 +112,7 @@ def test_a_tree_has_the_group_resource_and_colour_of_its_headline(
     api.served.cluster.apply(group_with_pods("b", 1, [0], parent="top", pods={"gpu": gpus}))
     api.settle()
     html = api.client.get("/ui/namespaces/default/compositepodgroups/top").text
-    assert f'<b class="{tone}">Unschedulable, and {outlook}:</b> PodGroup {marked} ' in html
+    assert f'<b class="{tone}">{outlook}:</b> PodGroup {marked} ' in html
     assert f'<li class="{tone}" aria-current="step">' in html
     (row,) = re.findall(rf'<div class="decided {tone}">.*?</div>', html, re.DOTALL)
-    assert re.match(f"{marked} blocks .* cannot get enough {resource} ", Page(row).text)
+    assert re.match(f"{marked} the cause .* cannot get enough {resource} ", Page(row).text)

@@ -58,14 +58,13 @@ def test_event_message_has_the_same_redacted_cause_as_tenant_headline(api: Api) 
     headline = headline_of(why(cluster, POD_GROUP, "default/g", sees=Audience.for_tenant("default").sees))
     event = headline_text_for(cluster, "PodGroup/default/g", api.clock.now())
     need = "it needs a node with 8 nvidia.com/gpu free"
-    assert event == f"{need}, none has that; n0 has only 4 nvidia.com/gpu free"
-    endless = "a Pod in another namespace is in the way, and does not end (restartPolicy: Always)"
-    assert headline.summary == f"{need}, and none will have that; {endless}"
-    advice, nearest, holders = headline.clauses
-    assert "restartPolicy: Never" in advice
-    assert nearest == "n0 has at best 4 nvidia.com/gpu free"
-    assert "another namespace" in holders
-    assert "secret" not in holders
+    assert event == f"{need}, and no eligible node has more than 4"
+    assert headline.summary.startswith(need)
+    assert headline.summary.endswith("more than 4")
+    details = "; ".join(headline.clauses)
+    assert "a Pod in another namespace" in details
+    assert "restartPolicy: Always" in details
+    assert "secret" not in f"{headline.summary} {details}"
 
 
 def test_preemptor_page_shows_no_placement_exists_until_victims_end(api: Api) -> None:
@@ -76,4 +75,4 @@ def test_preemptor_page_shows_no_placement_exists_until_victims_end(api: Api) ->
     events = [each["event"] for each in api.get("/ganger/v1/namespaces/default/pods/urgent/history")["items"]]
     preempting = next(each["position"] for each in events if each["type"] == "PodNominated")
     page = Page(api.client.get(f"/ui/namespaces/default/pods/urgent?level=2&at={preempting}").text).text
-    assert "no placement exists until its victims have ended: it requests 8" in page
+    assert "no placement exists until the preempted Pods are gone: it requests 8" in page

@@ -8,12 +8,12 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from ganger.api.pages.job_list import JOBS_PER_PAGE, _JobListRow
+from ganger.api.pages.formatting import shorten_gpu_amounts
+from ganger.api.pages.job_list import JOBS_PER_PAGE
 from ganger.domain.events import ClusterObserved, NodeAdded
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import SECOND
-from ganger.interpreting.findings.finding import Effect, Stage
-from ganger.interpreting.findings.shown import ShownFinding
+from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
@@ -41,14 +41,17 @@ def test_job_list_counts_match_the_why_route_and_the_metrics(api: Api, dump: Pat
     with open_file_source(dump, dump.name, ReadTally()) as source:
         assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
-    told, page = api.get(f"{GANGER_V1}/why")["items"], _page(api, "/ui")
+    told, html = api.get(f"{GANGER_V1}/why")["items"], api.client.get("/ui").text
+    page = Page(html)
     jobs, gpus = Counter[str](), 0
     for family in text_string_to_metric_families(api.client.get("/metrics").text):
         for each in family.samples:
             if each.name == "ganger_unstarted_jobs":
                 jobs[each.labels["code"]] += int(each.value)
             gpus += int(each.value) if each.name == "ganger_unstarted_gpus" else 0
-    shown = {code: int(count) for code, count in re.findall(r"([a-z]+\.\w+) (\d+) jobs?\b", page.text)}
+    filters = re.findall(r'<a id="([\w.]+)" class="cause".*?>(\d+) jobs?<', html)
+    shown = {code: int(count) for code, count in filters}
+    assert all(f"{cause_title(code)} {count} job" in page.text for code, count in filters)
     assert told
     assert shown == +jobs == Counter(each["findings"][0]["code"] for each in told)
     assert re.search(rf" {len(told)} jobs? (has not|have not|may not have) started", page.text)
@@ -70,22 +73,6 @@ def busy(api: Api) -> Api:
     return api
 
 
-def test_row_cause_includes_the_next_clause_if_one_ends_in_a_colon() -> None:
-    clauses = ("all are in use:", "8 by this job", "another fact")
-    cause = ShownFinding(
-        stage=Stage.CREATION,
-        code="creation.quotaExceeded",
-        status=Effect.BLOCKS,
-        text="",
-        summary="a Pod is refused",
-        clauses=clauses,
-        objects=(),
-        said=None,
-        agrees=None,
-    )
-    assert _JobListRow(None, 0, 0, cause).first_fact == "a Pod is refused: all are in use: 8 by this job"
-
-
 def test_node_list_marks_nodes_not_ready_tainted_open_or_cordoned(api: Api) -> None:
     def tainted(name: str, key: str, effect: str = "NoSchedule") -> dict:
         return node(name, taints=[{"key": key, "effect": effect}])
@@ -99,9 +86,10 @@ def test_node_list_marks_nodes_not_ready_tainted_open_or_cordoned(api: Api) -> N
 
 def test_a_row_has_age_gpus_outlook_stage_and_cause(busy: Api) -> None:
     text = _page(busy, "/ui").text
-    assert "old Pod in default 3h 4 stuck scheduling it needs a node with 4 GPUs free, and none will" in text
+    cause = busy.get(f"{GANGER_V1}/namespaces/default/pods/old/why")["findings"][0]["summary"]
+    assert f"old Pod in default 3h 4 stuck scheduling {shorten_gpu_amounts(cause)}" in text
     assert "runs Pod in default 4h 8 1 of 1 running" in text
-    assert "21 GPUs requested and waiting 3h is the longest wait 1 job runs 8 of 8 GPUs in use" in text
+    assert "21 GPUs requested and waiting 3h is the longest wait 1 job is running 8 of 8 GPUs in use" in text
 
 
 def test_job_list_distinguishes_waiting_jobs_from_stuck_jobs(api: Api) -> None:
@@ -109,7 +97,7 @@ def test_job_list_distinguishes_waiting_jobs_from_stuck_jobs(api: Api) -> None:
     api.served.cluster.apply([node("n", gpu=8), runs, pod("small", gpu=8), pod("wide", gpu=16)])
     api.settle()
     text = _page(api, "/ui").text
-    assert re.search(r"small Pod in default \w+ 8 waiting scheduling it waits its turn", text)
+    assert re.search(r"small Pod in default \w+ 8 waiting scheduling", text)
     assert re.search(r"wide Pod in default \w+ 16 stuck scheduling", text)
     assert _names(_page(api, "/ui?sort=outlook")) == ["wide", "small", "runs"]
 
@@ -122,7 +110,8 @@ def test_job_list_distinguishes_waiting_jobs_from_stuck_jobs(api: Api) -> None:
         ("sort=-age", "big gated old runs"),
         ("sort=gpus", "big old gated runs"),
         ("sort=job", "big old gated runs"),
-        ("sort=-cause", "big old gated runs"),
+        ("sort=cause", "old big gated runs"),
+        ("sort=-cause", "gated big old runs"),
         ("namespace=team", "gated"),
         ("cause=scheduling.resources", "old big"),
         ("cause=scheduling.resources&namespace=team", ""),

@@ -14,6 +14,7 @@ from playwright.sync_api import Browser, Page, Request, Route, expect
 from ganger.api.pages.frame import subjects_for_live_updates
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.kinds import POD
+from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group_with_pods
@@ -82,7 +83,7 @@ def test_decisions_page_updates_rows_and_bars_and_keeps_a_row_open(page: Page, c
     page.locator(".decisions summary").last.click()
     cluster.apply([pod("trainer", gpu=1)])
     expect(page.locator(".decisions")).to_contain_text("Pod default/trainer")
-    expect(page.locator(".cause-bars").get_by_text("it cannot get nvidia.com/gpu")).to_be_visible()
+    expect(page.locator(".cause-bars")).to_contain_text(cause_title("scheduling.resourceAbsent"))
     expect(page.locator(".decisions pre:visible")).to_contain_text("PodGroup/default/g")
 
 

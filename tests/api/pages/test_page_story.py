@@ -81,11 +81,11 @@ def test_waiting_gang_page_shows_size_wait_time_and_competing_jobs(waiting: Api)
     for said in (
         "2 Pods · 2 cpu",
         "5h waiting",
-        "2 jobs use cpu",
-        "1 job came later and started first",
+        "2 jobs are using cpu",
+        "1 job came later but started first",
     ):
         assert said in text
-    assert _bars(waiting) == {"g": "waits", "early": "runs", "late": "runs"}
+    assert _bars(waiting) == {"g": "waiting", "early": "running", "late": "running"}
 
 
 @pytest.mark.slow
@@ -99,7 +99,7 @@ def test_gantt_chart_shows_the_whole_wait_even_at_a_past_position(waiting: Api) 
 def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(waiting: Api) -> None:
     _delete_gang(waiting)
     _advance_hours(waiting, 9)
-    assert _bars(waiting) == {"g": "waited for 5h", "early": "runs", "late": "runs"}
+    assert _bars(waiting) == {"g": "waited for 5h", "early": "running", "late": "running"}
 
 
 def test_running_gang_page_shows_its_wait_time_and_run_time(started: Api) -> None:
@@ -107,8 +107,8 @@ def test_running_gang_page_shows_its_wait_time_and_run_time(started: Api) -> Non
     for said in (
         "Scheduled: 2 members running",
         "5h waited",
-        "1 of these jobs came later",
-        "4h on 2 nodes so far",
+        "1 of these jobs was created after it",
+        "4h running on 2 nodes",
     ):
         assert said in text
 
@@ -156,7 +156,7 @@ def test_gantt_bar_has_positive_width_and_stays_within_the_axis(
 
 @pytest.mark.slow
 def test_page_warns_when_the_log_has_had_no_event_for_days(waiting: Api) -> None:
-    said = "The log has had no event since"
+    said = "The last event in the log is from"
     assert said not in _text(waiting)
     _advance_hours(waiting, 48)
     assert said in _text(waiting)
@@ -179,4 +179,4 @@ def test_node_map_notes_that_it_is_newer_than_the_last_attempt(api: Api) -> None
         "it needs 4 nodes with 8 nvidia.com/gpu free, and only 3"
     )
     assert f"as of position {api.served.cluster.position}; its last attempt was at position" in text
-    assert "There is room for 3." in text
+    assert "The nodes can take 3." in text

@@ -104,7 +104,7 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
 @pytest.mark.parametrize(
     ("name", "gang", "said"),
     [
-        ("too-few-gpus", "research/podgroups/llama-pretrain", "a100-[1-3] have at best 7 GPUs free each"),
+        ("too-few-gpus", "research/podgroups/llama-pretrain", "it needs 2 nodes with 8 GPUs free"),
         (
             "full-rack",
             "vision/podgroups/allreduce",
@@ -112,13 +112,13 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
         ),
         ("part-too-big", "agents/podgroups/ray-head", "PodGroup ray-learner requests 16 GPUs"),
         ("forgotten-gate", "speech/podgroups/finetune", "scheduling gate of Pod finetune-1"),
-        ("slow-to-end", "prod/podgroups/chat-serving", "it waits for Pod batch/backfill-1 to end"),
+        ("slow-to-end", "prod/podgroups/chat-serving", "it is waiting for Pod batch/backfill-1 to end"),
     ],
 )
 def test_gang_page_shows_the_cause_above_the_wait_time(api: Api, name: str, gang: str, said: str) -> None:
     text = _page(api, f"{_import_incident(api, name)}/namespaces/{gang}").text
     assert text.index(said) < text.index("waiting, since")
-    assert ("ray-learner blocks" in text) == (name == "part-too-big")
+    assert ("ray-learner the cause" in text) == (name == "part-too-big")
 
 
 @pytest.mark.slow
@@ -164,7 +164,7 @@ def test_gang_page_contains_the_why_answer_and_the_history(rejected: Api) -> Non
     (shape,) = told["shapes"]
     said = [
         told["verdict"],
-        f"Unschedulable, and cannot start: {' '.join(told['cause']['clauses'])}",
+        f"Cannot start: {' '.join(told['cause']['clauses'])}",
         told["summary"],
         told["note"],
         told["proofBy"],
@@ -204,6 +204,8 @@ def _texts_to_show(told: object) -> Iterator[str]:
                 continue  # the page says "then it waits"
             if name == "cause" and "ranSeconds" in told:
                 continue  # the code of a stop, whose text says it
+            if name == "commands" and told["kind"] == "delete" and told["loses"]:
+                continue  # only the first remedy has a command that deletes running work
             if name == "headline":
                 each = each.partition(": ")[2]  # the title has the name and the state
             is_in_parts = name == "text" and told.keys() >= {"summary", "clauses"}
@@ -351,7 +353,7 @@ def test_page_still_renders_when_server_is_too_busy_for_remedy_search(
     monkeypatch.setattr(
         concurrency_limits, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy"))
     )
-    assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
+    assert "ganger could not search for remedies: the server is busy" in _page(rejected, f"/ui{GANG}").text
 
 
 def test_remedy_search_failures_are_shown_under_would_help(
@@ -371,7 +373,7 @@ def test_home_page_shows_cannot_tell_while_the_server_is_busy(
     monkeypatch.setattr(
         concurrency_limits, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy"))
     )
-    assert "Cannot tell whether a job waits: the server is busy" in _page(rejected, "/ui").text
+    assert "Cannot tell whether a job is waiting: the server is busy" in _page(rejected, "/ui").text
 
 
 @pytest.mark.slow(one_in=2)
@@ -407,7 +409,7 @@ def test_findings_that_many_decisions_share_are_read_once(
 
 
 def test_pages_of_an_empty_cluster_show_empty_state_messages(api: Api) -> None:
-    assert "No job waits to start." in _page(api, "/ui").text
+    assert "No job is waiting to start." in _page(api, "/ui").text
     assert "There are no decisions yet." in _page(api, "/ui/decisions").text
     assert "There are none." in _page(api, "/ui/pods").text
 

@@ -56,6 +56,7 @@ PAGES = [
     f"/clusters/{CHANGED}/ui/log?before=20",
 ]
 WAITING = PAGES[5]
+WITH_COMMANDS = f"/clusters/{CHANGED}/ui/namespaces/lab/podgroups/nightly"
 
 
 class Screen(NamedTuple):
@@ -134,7 +135,7 @@ def test_copy_button_puts_kubectl_commands_on_the_clipboard(
 ) -> None:
     with chromium.new_context(base_url=url, permissions=["clipboard-read", "clipboard-write"]) as context:
         page = context.new_page()
-        page.goto(WAITING)
+        page.goto(WITH_COMMANDS)
         page.evaluate("() => { window.kept = navigator.clipboard; }")
         if not is_secure:
             page.evaluate("() => { delete Navigator.prototype.clipboard; }")
@@ -157,7 +158,7 @@ def test_navigation_bar_fits_in_one_row_on_a_desktop_screen(chromium: Browser, u
 def test_commands_show_without_scripts(chromium: Browser, url: str) -> None:
     with chromium.new_context(java_script_enabled=False, base_url=url) as context:
         page = context.new_page()
-        page.goto(WAITING)
+        page.goto(WITH_COMMANDS)
         assert page.locator(".commands pre").first.is_visible()
         assert not page.locator(".commands button").first.is_visible()
 
@@ -199,7 +200,7 @@ def test_verdict_and_cause_or_first_remedy_are_visible_without_scrolling_or_scri
         WAITING: "cannot start",
         f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0": "cannot start",
         f"/clusters/{TREE}/ui/namespaces/agents/compositepodgroups/ray-ppo": "cannot start",
-        "/clusters/queues/ui/namespaces/research/jobs/train": "waits its turn",
+        "/clusters/queues/ui/namespaces/research/jobs/train": "waiting",
     }
     size = {"width": width, "height": height}
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:

@@ -38,6 +38,6 @@ def test_page_and_history_call_a_short_gang_released_not_preempted(api: Api) -> 
     api.settle()
     page = api.client.get("/ui/namespaces/default/podgroups/g").text
     story = api.client.get("/ganger/v1/namespaces/default/podgroups/g/history?view=story").text
-    assert "<dt>Released</dt><dd>below its minimum, for " in page
+    assert "<dt>Released</dt><dd>because it was below its minimum, for " in page
     assert "2 Pods were released" in story
     assert "preempted" not in (page + story).lower()

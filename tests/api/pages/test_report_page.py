@@ -164,4 +164,4 @@ def test_in_a_saved_cluster_only_a_job_that_still_waits_has_a_link(api: Api) -> 
     page = _page(api, "/ui/report")
     (link,) = (each for each in page.links if "/namespaces/" in each)
     assert "research/old" in page.text
-    assert "Waits its turn" in _page(api, link).text
+    assert "Waiting: " in _page(api, link).text

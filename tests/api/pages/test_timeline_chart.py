@@ -85,7 +85,8 @@ def test_demand_above_capacity_is_drawn_in_full_at_a_smaller_scale(api: Api) -> 
 
     (path,) = re.findall(r'class="requested" d="([^"]+)"', text)
     assert re.findall(r"V([\d.]+)h", path) == ["100", "75", "25", "0"]
-    assert ">48 (smaller scale)<" in text
+    assert ">48<" in text
+    assert "the scale is compressed above 8" in text
 
 
 def test_an_empty_cluster_has_no_chart(api: Api) -> None:
@@ -168,8 +169,8 @@ def test_chart_of_a_log_that_ended_long_ago_still_shows_each_change(api: Api, pa
         ("from=soon", 'from: Invalid value: "soon"'),
         ("from=-1s&to=-9s", "must not be before from, -1s"),
         ("resource=tpu", "no node has tpu"),
-        ("to=0001-01-01T00:00:00Z", "is after the time of the chart"),
-        ("from=9999-01-01T00:00:00Z&at=1", "is before the time of the chart"),
+        ("to=0001-01-01T00:00:00Z", "is after the period of the chart"),
+        ("from=9999-01-01T00:00:00Z&at=1", "is before the period of the chart"),
     ],
 )
 def test_invalid_chart_window_or_resource_gets_an_explanation(waited: Api, query: str, said: str) -> None:

@@ -374,7 +374,7 @@ def test_redaction_hides_foreign_names_but_not_amounts_or_own_names(api: Api) ->
     assert (shown["object"], shown["shapes"]) == (whole["object"], whole["shapes"])
     assert "delete a Job in another namespace" in str(shown["wouldHelp"])
     page = Page(api.client.get("/ui/namespaces/default/podgroups/train", headers=READER).text)
-    assert "a job in another namespace 6 cpu runs since" in page.text
+    assert "a job in another namespace 6 cpu running since" in page.text
     assert "PodBound in another namespace" in api.client.get("/ui/nodes/n1", headers=READER).text
 
 
@@ -390,7 +390,7 @@ def test_jobs_ahead_from_other_namespaces_are_shown_without_names(api: Api) -> N
     assert (whole["subjects"], whole["rivals"]) == ([f"Pod/{THEIRS}/zzholder"], [f"Pod/{THEIRS}/zzahead"])
     assert (shown["kind"], shown["rivals"]) == ("waitForJobs", ["Pod/(hidden)/(hidden)"])
     page = Page(_request_no_leak(api, secrets, "GET", f"/ui{path}").text)
-    for text in ("it waits its turn, behind 1 job", shown["change"], "a Pod in another namespace is ahead"):
+    for text in ("waiting behind 1 job", shown["change"], "a Pod in another namespace is ahead"):
         assert text in page.text
     assert any("change=addNodes" in link for link in page.links)
     for end in ("/why", "/whatif?change=addNodes", "/whatif?change=waitForJobs"):
@@ -499,7 +499,8 @@ def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
     prune(cluster, cluster.position)
     for url in (PODS, f"{OURS}/pods/a/why", f"{OURS}/pods/a/history", "/ui/namespaces/default/pods/a"):
         assert "waits for (hidden)" in _request_no_leak(api, secrets_of(api), "GET", url).text
-    assert "1 Pod fits on n1" in _request_no_leak(api, secrets_of(api), "GET", "/ui").text
+    (cause, *_) = api.get(f"{OURS}/pods/a/why", **READER)["findings"]
+    assert cause["summary"] in Page(_request_no_leak(api, secrets_of(api), "GET", "/ui").text).text
 
 
 FREE_TEXTS = (
