@@ -288,7 +288,7 @@ def test_page_shows_the_progress_and_then_the_answer_with_its_time(api, held, pa
     html = api.client.get(path).text
     assert "it has examined 1 of 2 last things" in Page(html).text
     assert "lab/whole" in html
-    assert "no harm found" not in html
+    assert "no harm found" not in html.lower()
     link = unescape(find(r'<noscript><meta http-equiv="refresh" content="1; url=([^"]+)"', html)[1])
 
     wait(api, 30)

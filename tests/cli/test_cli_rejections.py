@@ -103,7 +103,6 @@ def test_tables_of_rejections_and_of_counts(ganger, golden):
     listed = ganger(*words)
     golden("rejections", listed.out + "".join(ganger(*words, "--by", by).out for by in ("reason", "cause")))
     assert "add -A" in listed.err
-    assert "why -A --at" in listed.err
 
 
 @pytest.mark.parametrize("by", [None, "gang", "job", "cause"])

@@ -63,7 +63,7 @@ def render_story(job: Ref, story: StoryPage, *, wide: bool = False, screen: Scre
         rows += (["", "", "", line] for line in rest)
     page = TextLines(screen)
     if headline:
-        page.add_with_prefix(Text(), Text(headline, LABEL), hang=2, wraps=not screen.is_pipe)
+        page.add_line((headline, LABEL), hang=2)
         for line in durations:
             page.add_line(line)
     add_listing_table(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")

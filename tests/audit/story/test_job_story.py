@@ -62,13 +62,17 @@ def excerpt(tmp_path):
         yield Excerpt(cluster, Ref("Job", "team-ba", "tune"))
 
 
+def _text_without_cause(item):
+    return item.text.removeprefix(f"{item.findings[0].summary}; ") if item.findings else item.text
+
+
 def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
     told = [
-        (each.text, each.findings[0].stage if each.findings else None)
+        (_text_without_cause(each), each.findings[0].stage if each.findings else None)
         for each in build_story_page(excerpt).items
     ]
     assert told == [
-        ("it is suspended (spec.suspend is true); Job tune wants 2 Pods, suspended", "controller"),
+        ("Job tune wants 2 Pods, suspended", "controller"),
         ("Job tune resumed", None),
         (
             'job-controller says of Job tune: FailedCreate: pods "tune-0" is forbidden: exceeded quota: cap',

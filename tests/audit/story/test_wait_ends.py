@@ -75,7 +75,7 @@ def test_a_change_is_not_named_if_the_end_of_a_job_made_the_room(sqlite_store):
     live = Live(sqlite_store).apply(worker("w1"), trainer("old")).settle()
     live.apply(trainer("a")).settle().wait(60).apply(worker("w1", note="b"))
     live.delete("Pod/default/old", grace=0).apply(worker("w1", note="c")).settle()
-    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed room"]
+    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed capacity"]
 
 
 def recorded_wait(tmp_path, before, changes, **spec):
@@ -197,7 +197,7 @@ def test_a_new_node_that_another_job_took_gets_no_credit(sqlite_store):
     live = Live(sqlite_store).apply(worker("w1"), trainer("old")).settle().apply(trainer("a")).settle()
     live.wait(60).apply(worker("w2"), trainer("thief", node="w2"))
     live.delete("Pod/default/old", grace=0).settle()
-    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed room"]
+    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed capacity"]
 
 
 def test_of_two_fields_of_one_write_only_the_needed_field_gets_credit(sqlite_store):
@@ -213,7 +213,7 @@ def test_a_job_that_ended_on_an_unused_node_gets_no_credit(sqlite_store):
     live = Live(sqlite_store).apply(worker("w1"), worker("w2"), *halves, trainer("old", node="w2"))
     live.apply(trainer("a")).settle().wait(60)
     live.delete("Pod/default/gone", "Pod/default/old", grace=0).settle()
-    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed room"]
+    assert endings(live.cluster, "Pod/default/a") == ["it started after Pod old freed capacity"]
 
 
 @pytest.mark.parametrize(("cpu", "freers"), [("3", "Pod large"), ("4", "Pod large and 1 more")])
@@ -221,7 +221,7 @@ def test_a_job_whose_room_was_left_over_gets_no_credit(sqlite_store, cpu, freers
     running = pod("small", cpu="1", node="w1"), pod("large", cpu="3", node="w1")
     live = Live(sqlite_store).apply(worker("w1", cpu="4"), *running, pod("a", cpu=cpu)).settle().wait(60)
     live.delete("Pod/default/small", "Pod/default/large", grace=0).settle()
-    assert endings(live.cluster, "Pod/default/a") == [f"it started after {freers} freed room"]
+    assert endings(live.cluster, "Pod/default/a") == [f"it started after {freers} freed capacity"]
 
 
 @pytest.mark.parametrize("scheduler", ["default-scheduler", "volcano", "own"])
@@ -234,7 +234,7 @@ def test_recorded_start_is_credited_to_the_node_that_the_pod_got(tmp_path, sched
 
 
 @pytest.mark.parametrize(
-    ("has_port", "ending"), [(False, "then it started"), (True, "it started after Pod small freed room")]
+    ("has_port", "ending"), [(False, "then it started"), (True, "it started after Pod small freed capacity")]
 )
 def test_the_only_job_that_ended_gets_credit_only_if_it_was_in_the_way(sqlite_store, has_port, ending):
     small = pod("small", cpu="1", node="w1", ports=PORT if has_port else [])
