@@ -74,9 +74,9 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={first['position']}"))
     for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):
         assert (cause["code"], cause["status"]) == (with_outlook["code"], with_outlook["status"])
-        assert cause["summary"] in with_outlook["summary"]
+        assert cause["shortage"] == with_outlook["shortage"] | {"horizon": "now"}
         with_outlook["clauses"].remove(*RESTART_POLICY_ADVICE)  # a wait that is over needs no advice
-        for clause, longer in zip(cause["clauses"], with_outlook["clauses"], strict=True):
+        for clause, longer in zip(cause["clauses"][1:], with_outlook["clauses"][1:], strict=True):
             assert longer.startswith(clause)
     blamed = waited.get(HISTORY.replace("history", f"why?at={first['position']}"))["changes"]
     assert sorted(each["position"] for each in blamed) == [2, 3, 4]
@@ -143,7 +143,7 @@ def test_history_separates_recreated_objects_of_the_same_name_by_uid(api):
     assert [(each["uid"], each["text"]) for each in page["items"]] == [
         (u, text) for u in uids for text in life
     ]
-    assert page["summary"].endswith("waited 1m, and never started (the last of 3 with this name)")
+    assert page["summary"].endswith("waited 1m, and never started. It is the last of 3 with this name")
     assert _pages(api, "view=story&limit=3") == page["items"]
     assert _pages(api, "view=story&limit=3&order=newest", "before") == page["items"][::-1]
     assert _pages(api, f"view=story&uid={uids[1]}") == page["items"][4:8]

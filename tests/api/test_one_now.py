@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.api.pages.formatting import shorten_gpu_amounts
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.history.times.present import present_time
@@ -38,11 +39,17 @@ def _assert_answers_count(api: Api, minutes: int) -> None:
     }
     counted = {name: (parse_rfc3339(time) - NOW) / MINUTE for name, time in times.items()}
     assert counted == dict.fromkeys(times, minutes)
-    summary = api.get(f"{GANGER_V1}/{GANG}/history?view=story")["summary"]
+    summary = _story_summary(api)
     assert f" {minutes}m" in summary
     assert summary in _page_text(api, f"/ui/{GANG}")
     for first_page in ("/ui?sort=gpus", "/ui"):
         assert f" {minutes}m is the longest wait" in _page_text(api, first_page)
+
+
+def _story_summary(api: Api) -> str:
+    """Return the summary of the gang's story, as a page words it."""
+    summary = api.get(f"{GANGER_V1}/{GANG}/history?view=story")["summary"]
+    return shorten_gpu_amounts(" ".join(summary.split()))
 
 
 def _page_text(api: Api, path: str) -> str:
@@ -61,7 +68,7 @@ def test_answers_of_a_simulation_follow_the_clock_without_new_events(api: Api) -
 def test_story_on_a_page_of_the_past_counts_until_the_time_of_the_page(api: Api) -> None:
     api.served.cluster.apply(OBJECTS)
     api.clock.advance_to(NOW + 5 * MINUTE)
-    summary = api.get(f"{GANGER_V1}/{GANG}/history?view=story")["summary"]
+    summary = _story_summary(api)
     api.clock.advance_to(NOW + 9 * MINUTE)
     assert " 5m" in summary
     assert summary in _page_text(api, f"/ui/{GANG}?at={rfc3339(NOW + 5 * MINUTE)}")

@@ -153,7 +153,7 @@ def test_timed_out_page_names_omitted_parts_and_links_to_full_check(either: Api)
     text = _html(either, "/ui")
     for said in (
         "Cannot tell whether a job is waiting: not all jobs were checked",
-        f"{COPIES + 1} jobs that may wait were not checked in time",
+        f"{COPIES + 1} jobs that may be waiting were not checked in time",
         "1+ job is running",
         "The chart leaves out the jobs that are waiting in a queue",
     ):

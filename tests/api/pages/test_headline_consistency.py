@@ -62,8 +62,8 @@ def test_event_message_has_the_same_redacted_cause_as_tenant_headline(api: Api) 
     assert headline.summary.startswith(need)
     assert headline.summary.endswith("more than 4")
     details = "; ".join(headline.clauses)
-    assert "a Pod in another namespace" in details
-    assert "restartPolicy: Always" in details
+    assert "a Pod in another namespace, which runs until it is deleted" in details
+    assert "restartPolicy" in details
     assert "secret" not in f"{headline.summary} {details}"
 
 

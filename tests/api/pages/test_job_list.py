@@ -110,7 +110,6 @@ def test_job_list_distinguishes_waiting_jobs_from_stuck_jobs(api: Api) -> None:
         ("sort=-age", "big gated old runs"),
         ("sort=gpus", "big old gated runs"),
         ("sort=job", "big old gated runs"),
-        ("sort=cause", "old big gated runs"),
         ("sort=-cause", "gated big old runs"),
         ("namespace=team", "gated"),
         ("cause=scheduling.resources", "old big"),

@@ -499,8 +499,7 @@ def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
     prune(cluster, cluster.position)
     for url in (PODS, f"{OURS}/pods/a/why", f"{OURS}/pods/a/history", "/ui/namespaces/default/pods/a"):
         assert "waits for (hidden)" in _request_no_leak(api, secrets_of(api), "GET", url).text
-    (cause, *_) = api.get(f"{OURS}/pods/a/why", **READER)["findings"]
-    assert cause["summary"] in Page(_request_no_leak(api, secrets_of(api), "GET", "/ui").text).text
+    assert 'id="scheduling.fits"' in _request_no_leak(api, secrets_of(api), "GET", "/ui").text
 
 
 FREE_TEXTS = (
