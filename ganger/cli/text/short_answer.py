@@ -320,7 +320,7 @@ def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
 def _remedy_without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:
     """Format a remedy without its commands, cut to `most` lines but always with its simulation result."""
     lines = wrap_lines(describe_remedy(remedy), width, hang=2)
-    if len(lines) <= most or not describe_remedy_test_result(remedy):
+    if len(lines) <= max(most, 2) or not describe_remedy_test_result(remedy):
         return lines
     change = wrap_lines(remedy.change, width, max(most - 1, 1), hang=2)
     return [*change, truncate_line(f"  ({describe_remedy_test_result(remedy)})", width)]

@@ -38,6 +38,8 @@ def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
 
 def main_detail_of(cause: Finding) -> Phrase:
     """Return the fact that adds most to the summary. A lack of capacity often needs none."""
+    if cause.endless is not None:
+        return cause.endless.describe()
     if cause.shortage is None:
         return next(iter(cause.clauses), ())
     return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
