@@ -3,7 +3,6 @@
 import pytest
 
 from ganger.cli.text.why import render_why
-from ganger.why.answer.headline import headline_of
 from support.objects.build import GPU, composite, group
 from support.objects.job_objects import batch_job, new_job, owned
 from support.questions.asking import answer
@@ -64,7 +63,7 @@ def test_child_of_partly_running_tree_waits_its_turn(minimum, subject):
     siblings = [*gang("one", "n1", parent="top"), *gang("two", "n2", parent="top")]
     tree = [composite("top", minimum, namespace="team"), *siblings, *gang("train", None, None, parent="top")]
     answered = ask([*map(node, ("n1", "n2", "n3", "n4")), *tree, *gang("old", "n3", "n4")], subject)
-    assert "waits its turn" in headline_of(answered).line
+    assert answered.outlook == "waiting"
     assert remedies_that_work(answered)[0].startswith("wait ")
 
 
@@ -75,7 +74,7 @@ def test_child_can_wait_for_its_only_sibling(subject):
         *gang("one", "n1", parent="top"),
         *gang("train", None, parent="top"),
     ]
-    assert "waits its turn" in headline_of(ask([node("n1"), *tree], subject)).line
+    assert ask([node("n1"), *tree], subject).findings[0].standing == "is waiting"
 
 
 @pytest.mark.slow(one_in=3)
@@ -108,15 +107,13 @@ SERVICE = thing(
 @pytest.mark.parametrize(
     ("others", "size", "outlook", "place", "words"),
     [
-        pytest.param(gang("old", "n1"), 2, "waits its turn", 1, "have 1 unhealthy GPU each", id="busy"),
-        pytest.param([SERVICE], 2, "cannot start", 0, "have 1 unhealthy GPU each", id="a service"),
-        pytest.param(
-            gang("old", "n1"), 3, "cannot start", 0, "n[3-4] have 1 unhealthy GPU each", id="too few"
-        ),
+        pytest.param(gang("old", "n1"), 2, "waiting", 1, "have 1 unhealthy GPU each", id="busy"),
+        pytest.param([SERVICE], 2, "stuck", 0, "have 1 unhealthy GPU each", id="a service"),
+        pytest.param(gang("old", "n1"), 3, "stuck", 0, "n[3-4] have 1 unhealthy GPU each", id="too few"),
         pytest.param(
             [node("n5", taint="node.kubernetes.io/not-ready")],
             3,
-            "cannot start",
+            "stuck",
             0,
             "n[3-4] have 1 unhealthy GPU each",
             id="or a node",
@@ -124,7 +121,7 @@ SERVICE = thing(
         pytest.param(
             [node("n5", taint="node.kubernetes.io/not-ready")],
             5,
-            "cannot start",
+            "stuck",
             0,
             "have 1 unhealthy GPU each",
             id="and a node",
@@ -135,7 +132,7 @@ def test_repair_of_devices_leads_only_if_job_needs_it(others, size, outlook, pla
     nodes = [node("n1"), node("n2"), node("n3", 1), node("n4", 1)]
     answered = ask([*nodes, *others, *gang("train", *[None] * size)])
     text = text_of(answered)
-    assert outlook in headline_of(answered).line
+    assert answered.outlook == outlook
     assert words in text
     assert text.count("unhealthy") == text.count("repair the devices") == 1, text
     assert remedies_that_work(answered)[place].startswith("repair the devices")
@@ -167,7 +164,10 @@ def test_new_kind_of_node_has_room_for_daemon_sets(cpu, owner, api):
         thing(owner, "agent", api=api),
     )
     answered = ask([node("n1"), daemon, *job("train", spec_of({"cpu": str(cpu)}), [None])])
-    assert f"add a node with {cpu + 2} cpu, which leaves room for DaemonSets" in remedies_that_work(answered)
+    (adding,) = (each for each in answered.would_help if each.kind == "addNodes")
+    assert adding.proved
+    assert f"with {cpu + 2} cpu" in adding.change
+    assert "DaemonSets" in adding.change
 
 
 def test_new_nodes_alone_do_not_start_gang_that_lacks_members():

@@ -15,6 +15,8 @@ DECLARED = {value for name, value in vars(Code).items() if name.isupper()}
 OF_CHECKS = {code for stage in Stage for check in checks_of(stage) for code in check.codes}
 OF_RUNNER = {Code.CONTROLLER_PODS_NOT_READ, Code.CONTROLLER_CHECK_FAILED}
 STAGE_FOLDERS = {REPO / "ganger" / "why" / "checks" / stage for stage in Stage}
+LISTS_OF_CODES = {REPO / "ganger/interpreting/findings" / name for name in ("codes.py", "cause_titles.py")}
+"""Other tests compare each of these lists with the codes of the checks."""
 
 
 def bare_codes(path: Path) -> set[str]:
@@ -28,10 +30,7 @@ def test_finding_code_literals_occur_only_in_checks_and_lack_a_constant():
     wrong = {}
     for folder in ("api", "domain", "ganger", "store"):
         for path in (REPO / folder).rglob("*"):
-            if (
-                path.suffix in (".py", ".html", ".js")
-                and path.resolve() != REPO / "ganger/interpreting/findings/codes.py"
-            ):
+            if path.suffix in (".py", ".html", ".js") and path.resolve() not in LISTS_OF_CODES:
                 allowed = set() if STAGE_FOLDERS.isdisjoint(path.parents) else OF_CHECKS - DECLARED
                 if codes := bare_codes(path) - allowed:
                     wrong[str(path.relative_to(REPO))] = codes

@@ -8,6 +8,8 @@ from ganger.audit.story.story import build_story_page
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.history.excerpt import Excerpt
+from ganger.why.checks.runner import findings_of
+from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
 from ganger.worker.clocks import VirtualClock
@@ -17,8 +19,6 @@ from support.objects.build import group, node, pod
 from support.questions.asking import answer, case_of
 
 SECOND = Ref("PodGroup", "default", "second")
-ONE = " is in the way, and does not end (restartPolicy: Always)"
-SEVERAL = " are in the way, and do not end (restartPolicy: Always)"
 HOST = "kubernetes.io/hostname"
 
 
@@ -46,38 +46,46 @@ def affinity(kind, app):
     return {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
 
 
+def endless_jobs(objects):
+    with case_of(objects, SECOND.subject) as case:
+        return endless_jobs_in_the_way(case, findings_of(case))
+
+
 @pytest.mark.parametrize(
     ("holders", "size", "named"),
     [
-        pytest.param([running("a", 0), running("b", 1)], 1, f"Pod default/a{ONE}", id="one is enough"),
-        pytest.param([running("a", 0), running("b", 1)], 2, f"Pods default/a, default/b{SEVERAL}", id="two"),
+        pytest.param([running("a", 0), running("b", 1)], 1, "a", id="one is enough"),
+        pytest.param([running("a", 0), running("b", 1)], 2, "ab", id="two"),
         pytest.param(
             [running("a", 0, restartPolicy="Never"), running("b", 1)],
             2,
-            f"Pod default/b{ONE}",
+            "b",
             id="beside a job that ends",
         ),
         pytest.param(
             [running("a", 0, 7), owned_by("StatefulSet", running("web-0", 0, 1)), running("b", 1, 1)],
             1,
-            f"Pod default/b{ONE}",
+            "b",
             id="not on the node of a service",
         ),
-        pytest.param([running("a", 0, None), running("b", 0)], 2, f"Pod default/b{ONE}", id="a bystander"),
+        pytest.param([running("a", 0, None), running("b", 0)], 2, "b", id="a bystander"),
         pytest.param(
             [running(name, 0, 1) for name in "abcde"],
             2,
-            f"Pods default/c, default/d, default/e, among others,{SEVERAL}",
+            "cde",
             id="many",
         ),
     ],
 )
-def test_headline_names_only_pods_whose_end_is_needed(holders, size, named):
-    cause = answer([*nodes(2), *holders, *gang("second", size)], SECOND.subject).findings[0]
+def test_only_pods_whose_end_is_needed_are_in_the_way(holders, size, named):
+    objects = [*nodes(2), *holders, *gang("second", size)]
+    endless, cause = endless_jobs(objects), answer(objects, SECOND.subject).findings[0]
 
-    assert cause.summary.endswith(f"; {named}")
-    assert "restartPolicy: Never" in cause.further_clauses[0]
-    assert "even after" not in cause.text
+    assert [each.name for each in endless.named] == list(named)
+    assert endless.has_others is (len(holders) == 5)
+    assert {f"Pod/default/{name}" for name in named} <= set(cause.objects)
+    assert "restartPolicy Never" in cause.clauses[-1]
+    assert "even when" not in cause.text
 
 
 @pytest.mark.parametrize(
@@ -103,7 +111,7 @@ def test_service_with_an_owner_stays_even_after_running_jobs_end():
     service = owned_by("StatefulSet", running("web-0", 0))
     cause = answer([*nodes(1), service, *gang("second", 1)], SECOND.subject).findings[0]
 
-    assert cause.summary.endswith("and none will have that, even after running jobs end")
+    assert "even when the running jobs finish" in cause.summary
 
 
 @pytest.mark.parametrize(("kind", "gpu", "named"), [("podAntiAffinity", 1, "a"), ("podAffinity", 4, "b")])
@@ -111,9 +119,7 @@ def test_affinity_decides_which_pod_is_in_the_way(kind, gpu, named):
     holders = [running("a", 0, 4, labels={"app": "a"}), running("b", 0, 2)]
     waiting = gang("second", 1, gpu, affinity=affinity(kind, "a"))
 
-    cause = answer([*nodes(1), *holders, *waiting], SECOND.subject).findings[0]
-
-    assert cause.summary.endswith(f"; Pod default/{named}{ONE}")
+    assert endless_jobs([*nodes(1), *holders, *waiting]).named == (Ref("Pod", "default", named),)
 
 
 def test_tenant_does_not_learn_the_names():
@@ -121,7 +127,8 @@ def test_tenant_does_not_learn_the_names():
     with case_of([*nodes(2), *holders, *gang("second", 2)], SECOND.subject) as case:
         answered = why_job(case.cluster, SECOND, now=case.now, sees=Audience.for_tenant("default").sees)
 
-    assert answered.findings[0].summary.endswith(f"; 2 Pods in other namespaces{SEVERAL}")
+    assert "another namespace" in answered.findings[0].text
+    assert "restartPolicy" in answered.findings[0].text
     assert "secret" not in repr(answered)
 
 
@@ -130,7 +137,7 @@ def test_list_does_not_search_among_many_holders():
     with case_of([*nodes(9), *holders, *gang("second", 2)], SECOND.subject) as case:
         [listed] = unstarted_jobs(case.cluster, case.state, case.now, None)
 
-    assert listed.findings[0].summary.endswith(f"; Pods without an owner{SEVERAL}")
+    assert listed.findings[0].further_clauses[0].startswith("Pods without an owner are in the way")
 
 
 @pytest.fixture
@@ -148,10 +155,12 @@ def test_answer_list_rejection_and_story_name_the_first_gang(two_gangs):
     wait = build_story_page(Excerpt(two_gangs, SECOND)).items[-1]
     answered = why_job(two_gangs, SECOND)
 
-    for cause in (answered.findings[0], listed.findings[0], rejection.cause):
-        assert cause.summary.endswith(f"; PodGroup default/first{ONE}")
+    for cause in (answered.findings[0], listed.findings[0]):
+        assert "PodGroup/default/first" in cause.objects
+        assert "restartPolicy" in cause.text
+    assert rejection.cause.detail.startswith("PodGroup default/first is in the way")
     assert wait.facts[-2].startswith("as of ")
-    assert wait.facts[-2].endswith(f"Z, PodGroup default/first{ONE}")
+    assert wait.facts[-2].endswith(f"Z, {rejection.cause.detail}")
 
 
 def test_blame_calls_the_creation_of_pods_a_creation(two_gangs):

@@ -92,13 +92,13 @@ FINAL_ENDS = [
     (
         partial(end_by_kubelet, "DeadlineExceeded", DEADLINE),
         "evictedByKubelet",
-        "exceeded the activeDeadlineSeconds",
+        "the activeDeadlineSeconds",
         "raise or remove activeDeadlineSeconds",
     ),
     (
         partial(end_by_kubelet, "Evicted", EMPTY_DIR),
         "evictedByKubelet",
-        "exceeded the sizeLimit of emptyDir scratch",
+        "the sizeLimit of emptyDir scratch",
         "raise the sizeLimit of emptyDir scratch",
     ),
 ]
@@ -118,7 +118,7 @@ ENDS = [
     ),
     (partial(evict_by_volcano, "shuffle"), "evicted", "evicted by volcano (shuffle)", "action shuffle"),
     (partial(reboot, end=PlayedCluster.restart_container), "nodeLost", "(reboot)", "rebooted, and save"),
-    (restart_all, "containerFailed", "rule RestartAllContainers", "restartPolicyRules"),
+    (restart_all, "containerFailed", "RestartAllContainers rule", "restartPolicyRules"),
 ]
 
 
@@ -150,12 +150,12 @@ def test_an_end_that_fails_the_job_leads_the_answer(cluster, ask, end, words, cu
     for told in answers(ask, f"pod/{name_of(job.pods[0])}"):
         assert cure in told.partition("Would help")[2]
     for told in answers(ask):
-        assert words in told
-        assert "crashed" not in told
+        assert words in told.partition("Would help")[0]
+        assert "exited with code" not in told
     cluster.delete_pod(job.pods[1])
     cluster.set_condition(job.job, "Failed", True, "BackoffLimitExceeded")
     for told in answers(ask):
-        assert words in told.partition(" Stopped ")[0]
+        assert words in told.partition(" wanted, ")[0]
         assert cure in told.partition("Would help")[2]
 
 
@@ -237,7 +237,7 @@ preempt = partial(evict_by_volcano, "preempt")
             "RestartJob in place of AbortJob for PodEvicted",
         ),
         (crash, {"event": "*"}, "TerminateJob", "Terminated", "its policy is TerminateJob for any event"),
-        (crash, {"exitCode": 99}, "AbortJob", "Aborted", "a command or its policy did that"),
+        (crash, {"exitCode": 99}, "AbortJob", "Aborted", "either a command stopped it, or its policy"),
     ],
 )
 def test_the_policy_that_ended_a_volcano_job_is_named(cluster, ask, end, trigger, action, phase, words):
@@ -259,7 +259,7 @@ def test_a_volcano_job_fails_at_its_max_retry(cluster, ask, end, cause):
     job.execute("RestartJob", "Restarting")
     job.enter("Failed")
     for told in answers(ask, "vcjob/train"):
-        assert "has used up its retries" in told.partition(" Pods ")[0]
+        assert "used up the retries" in told.partition(" Pods ")[0]
         assert "a higher spec.maxRetry" in told
         assert "twice" in told.partition(" Stopped ")[2]
     assert "maxRetry" in ask("history", "vcjob/train", "--story")

@@ -69,15 +69,15 @@ def affinity(**wanted):
     [
         (
             {"pool": "trainig"},
-            "pool=trainig; did you mean training?",
+            "pool=trainig (did you mean pool=training?)",
             "replace pool=trainig with pool=training",
         ),
         (
             {"zone": "east-la"},
-            "zone=east-la; did you mean east-1a?",
+            "zone=east-la (did you mean zone=east-1a?)",
             "replace zone=east-la with zone=east-1a",
         ),
-        ({"pol": "training"}, "pol=training; did you mean pool?", "replace pol=training with pool=training"),
+        ({"pol": "training"}, "pol=training (did you mean pool?)", "replace pol=training with pool=training"),
         ({"zone": "east-1c"}, "zone=east-1c (1 node has east-1a, 1 node has east-1b)", "remove zone=east-1c"),
         ({"spot": "true"}, "no node has the label spot=true", "remove spot=true"),
         ({"os": "linux", "pool": "training", "zone": "east-1b"}, "no node with os=linux, ", "remove "),
@@ -103,12 +103,17 @@ SHARED = spec("nvidia.com/cores", schedulerName="sharing")
 @pytest.mark.parametrize(
     ("objects", "guess", "sign", "fact"),
     [
-        ([node(), *OF_OTHER], "seems to run", [daemon("fair-scheduler-1")], "Pod fair-scheduler-1 runs"),
+        (
+            [node(), *OF_OTHER],
+            "seems to be running",
+            [daemon("fair-scheduler-1")],
+            "Pod fair-scheduler-1 is running",
+        ),
         (
             [node(offers=(), gpu="a100"), *job(spec())],
             "install the device plugin",
             [daemon("nvidia-device-plugin-1")],
-            "it runs, but offers none",
+            "is running but offers no nvidia.com/gpu",
         ),
         (
             [node(offers=()), *job(spec())],

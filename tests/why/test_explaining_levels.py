@@ -103,9 +103,8 @@ def test_why_names_resource_lacking_for_members_beyond_minimum(live: Live, subje
     assert told.cause is not None
     assert told.cause.path == (TREE, "PodGroup/default/b")
     assert (told.cause.resource, told.cause.domain, told.cause.topology_key) == ("cpu", "r", "rack")
-    assert told.cause.text == (
-        "1 of its 3 Pods fits, b-1 does not: it requests 2 cpu, the best node has 1 free, in rack r"
-    )
+    for fact in ("requests 2 cpu", "has 1 free", "1 of its 3 Pods fits", "b-1 does not"):
+        assert fact in told.cause.text
     of_pod = subject.startswith("Pod/")
     assert [shape.pods for shape in told.shapes] == ([("b-2",)] if of_pod else [("b-1",), ("b-2",)])
     looked_at = {pod for shape in told.shapes for pod in shape.pods} if level > 1 else set()

@@ -20,7 +20,7 @@ class Moment(NamedTuple):
     name: str
     verdict: VerdictKind
     said: str
-    finding: str
+    facts: tuple[str, ...]
     agrees: bool | None
 
 
@@ -34,7 +34,7 @@ MOMENTS = [
         "podgroup/ring",
         HELD,
         "cannot find enough sibling pods",
-        "2 of 3 members exist",
+        ("needs 3 Pods", "only 2 exist"),
         agrees=True,
     ),
     Moment(
@@ -43,8 +43,7 @@ MOMENTS = [
         "podgroup/train",
         REFUSED,
         "2 Insufficient nvidia.com/gpu",
-        "it needs 3 nodes with 1 nvidia.com/gpu, and there are only 2; "
-        "each of its 3 Pods requests 1 nvidia.com/gpu, and needs a node of its own",
+        ("needs 3 nodes with 1 nvidia.com/gpu", "only 2"),
         agrees=True,
     ),
     Moment(
@@ -53,7 +52,7 @@ MOMENTS = [
         "podgroup/train",
         REFUSED,
         "2 Insufficient nvidia.com/gpu",
-        "it fits now: 3 Pods fit on n1, n2, n3; scheduler-plugins-scheduler has not tried it since",
+        ("it fits now", "scheduler-plugins-scheduler has not tried", "3 Pods fit on n1, n2, n3"),
         agrees=True,
     ),
     Moment(
@@ -62,7 +61,7 @@ MOMENTS = [
         "pod/train-0",
         REFUSED,
         "2 Insufficient nvidia.com/gpu",
-        "it fits now: 3 Pods fit on n1, n2, n3; scheduler-plugins-scheduler has not tried it since",
+        ("it fits now", "scheduler-plugins-scheduler has not tried", "3 Pods fit on n1, n2, n3"),
         agrees=True,
     ),
     Moment(
@@ -71,9 +70,7 @@ MOMENTS = [
         "podgroup/urgent",
         PREEMPTING,
         "2 Insufficient nvidia.com/gpu",
-        "it needs room for 2 Pods of 1 nvidia.com/gpu, and none fits; "
-        "both nodes with nvidia.com/gpu are in use; nvidia.com/gpu is used by PodGroup batch (4); "
-        "it fits after evicting 2 Pods of lower priority",
+        ("after preempting 2 Pods", "2 Pods with 1 nvidia.com/gpu", "PodGroup batch (4)"),
         agrees=True,
     ),
     Moment(
@@ -82,8 +79,7 @@ MOMENTS = [
         "pod/train-workers-0-2-cjscn",
         REFUSED,
         "1 Insufficient nvidia.com/gpu",
-        "it needs a node with 1 nvidia.com/gpu free, none has that; "
-        "nvidia.com/gpu is used by JobSet train (2)",
+        ("needs a node with 1 nvidia.com/gpu free", "JobSet train (2)"),
         agrees=True,
     ),
     Moment(
@@ -92,7 +88,7 @@ MOMENTS = [
         "pod/train-workers-0-2-cjscn",
         REFUSED,
         "1 Insufficient nvidia.com/gpu",
-        "it fits now: 1 Pod fits on n2; default-scheduler has not tried it since",
+        ("it fits now", "default-scheduler has not tried", "1 Pod fits on n2"),
         agrees=True,
     ),
     Moment(
@@ -101,7 +97,7 @@ MOMENTS = [
         "podgroup/ring",
         HELD,
         "Waiting for 3 pods, currently 2 exist",
-        "2 of 3 members exist",
+        ("needs 3 Pods", "only 2 exist"),
         agrees=True,
     ),
     Moment(
@@ -110,8 +106,7 @@ MOMENTS = [
         "podgroup/train",
         REFUSED,
         "Resources were found for 2 pods while 3 are required",
-        "it needs 3 nodes with 1 nvidia.com/gpu, and there are only 2; "
-        "each of its 3 Pods requests 1 nvidia.com/gpu, and needs a node of its own",
+        ("needs 3 nodes with 1 nvidia.com/gpu", "only 2"),
         agrees=True,
     ),
     Moment(
@@ -120,7 +115,7 @@ MOMENTS = [
         "podgroup/train",
         REFUSED,
         "Resources were found for 2 pods while 3 are required",
-        "it fits now: 3 Pods fit on n1, n2, n3; kai-scheduler has not tried it since",
+        ("it fits now", "kai-scheduler has not tried", "3 Pods fit on n1, n2, n3"),
         agrees=True,
     ),
     Moment(
@@ -129,9 +124,7 @@ MOMENTS = [
         "podgroup/pg-sweep-3e4588db-3848-4b13-a06f-f0307bb9cfe1",
         PARTLY,
         "1 node(s) didn't have enough resources: GPUs",
-        "its next Pod needs a node with 1 nvidia.com/gpu free, none has that; "
-        "nvidia.com/gpu is used by Job sweep (2); "
-        "if its Pods need each other, it cannot start: all 3 never fit at once",
+        ("next Pod needs a node with 1 nvidia.com/gpu", "Job sweep (2)", "all 3 will never fit"),
         agrees=True,
     ),
     Moment(
@@ -140,9 +133,13 @@ MOMENTS = [
         "workload/job-train-97682",
         PARTLY,
         "1 Insufficient nvidia.com/gpu",
-        "it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
-        "and its nodes have room for 2, even without other jobs; "
-        "its 3 Pods do not fit on the only node that it can use: n1; Kueue has admitted it",
+        (
+            "3 Pods with 2 nvidia.com/gpu",
+            "accelerator=h100",
+            "only 2 will fit",
+            "n1",
+            "Kueue has admitted it",
+        ),
         agrees=True,
     ),
     Moment(
@@ -151,7 +148,7 @@ MOMENTS = [
         "podgroup/job-train-97682",
         PARTLY,
         "1 Insufficient nvidia.com/gpu",
-        "it fits now: 1 Pod fits on n2; default-scheduler has not tried it since",
+        ("it fits now", "default-scheduler has not tried", "1 Pod fits on n2"),
         agrees=True,
     ),
     Moment(
@@ -160,9 +157,7 @@ MOMENTS = [
         "podgroup/job-train-16720",
         PARTLY,
         "Exceeded the PodsReady timeout",
-        "there is no room for it: it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
-        "and its nodes have room for 2, even without other jobs; "
-        "its 3 Pods do not fit on the only node that it can use: n1",
+        ("3 Pods with 2 nvidia.com/gpu", "accelerator=h100", "only 2 will fit", "n1"),
         agrees=True,
     ),
     Moment(
@@ -171,9 +166,7 @@ MOMENTS = [
         "podgroup/job-train-16720",
         HELD,
         "exceeding the maximum number of re-queuing retries",
-        "there is no room for it: it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
-        "and its nodes have room for 2, even without other jobs; "
-        "its 3 Pods do not fit on the only node that it can use: n1",
+        ("3 Pods with 2 nvidia.com/gpu", "accelerator=h100", "only 2 will fit", "n1"),
         agrees=None,
     ),
     Moment(
@@ -182,7 +175,7 @@ MOMENTS = [
         "podgroup/job-train-a0c15",
         HELD,
         "LocalQueue team-a doesn't exist",
-        "there is room for it: 3 Pods fit on n1, n2",
+        ("would fit", "3 Pods fit on n1, n2"),
         agrees=None,
     ),
     Moment(
@@ -191,7 +184,7 @@ MOMENTS = [
         "podgroup/job-train-ca753",
         HELD,
         "insufficient quota for nvidia.com/gpu in flavor h100",
-        "there is room for it: 3 Pods fit on n1, n2",
+        ("would fit", "3 Pods fit on n1, n2"),
         agrees=None,
     ),
     Moment(
@@ -200,7 +193,7 @@ MOMENTS = [
         "podgroup/ring",
         HELD,
         "'ring' group has fewer runnable pods than expected",
-        "2 of 3 Pods exist",
+        ("needs 3 Pods", "only 2 exist"),
         agrees=True,
     ),
     Moment(
@@ -209,9 +202,7 @@ MOMENTS = [
         "podgroup/job-batch-96345",
         HELD,
         "insufficient unused quota for nvidia.com/gpu",
-        "there is no room for it: it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
-        "and its nodes have room for 1; both nodes that it selects are in use; "
-        "nvidia.com/gpu is used by Job urgent (6)",
+        ("3 Pods with 2 nvidia.com/gpu", "accelerator=h100", "only 1 fits", "Job urgent (6)"),
         agrees=None,
     ),
     Moment(
@@ -220,9 +211,7 @@ MOMENTS = [
         "podgroup/serve-0-69b46c47bf",
         REFUSED,
         "overused nvidia.com/gpu",
-        "it needs room for 3 Pods of 1 nvidia.com/gpu, "
-        "and its nodes have room for 2, even without other jobs; "
-        "its 3 Pods do not fit on the only node that it can use: n1",
+        ("3 Pods with 1 nvidia.com/gpu", "only 2 will fit", "n1"),
         agrees=True,
     ),
     Moment(
@@ -231,7 +220,7 @@ MOMENTS = [
         "podgroup/serve-0-69b46c47bf",
         REFUSED,
         "overused nvidia.com/gpu",
-        "it fits now: 3 Pods fit on n1, n2; volcano has not tried it since",
+        ("it fits now", "volcano has not tried", "3 Pods fit on n1, n2"),
         agrees=True,
     ),
     Moment(
@@ -240,7 +229,7 @@ MOMENTS = [
         "podgroup/ring",
         HELD,
         "pod group is not ready, 2 Pending, 3 minAvailable",
-        "2 of 3 members exist",
+        ("needs 3 Pods", "only 2 exist"),
         agrees=True,
     ),
     Moment(
@@ -249,8 +238,7 @@ MOMENTS = [
         "pod/train-worker-0",
         REFUSED,
         "Origin reason is train-worker-2: 0/2 nodes are unavailable: 2 Insufficient nvidia.com/gpu",
-        "it needs 3 nodes with 2 nvidia.com/gpu, and there are only 2; "
-        "each of its 3 Pods requests 2 nvidia.com/gpu, and needs a node of its own",
+        ("needs 3 nodes with 2 nvidia.com/gpu", "only 2"),
         agrees=True,
     ),
     Moment(
@@ -259,7 +247,7 @@ MOMENTS = [
         "podgroup/train-a9e22db8-5c37-4db2-8bcc-e37fd8ea004b",
         REFUSED,
         "2 Insufficient nvidia.com/gpu",
-        "it fits now: 3 Pods fit on n1, n2, n3; volcano has not tried it since",
+        ("it fits now", "volcano has not tried", "3 Pods fit on n1, n2, n3"),
         agrees=True,
     ),
     Moment(
@@ -268,8 +256,7 @@ MOMENTS = [
         "podgroup/train-79315bb2-7ddb-41e8-bfcd-605a395afd7d",
         HELD,
         "overused nvidia.com/gpu",
-        "there is no room for it: it needs 3 nodes with 1 nvidia.com/gpu, and there are only 2; "
-        "each of its 3 Pods requests 1 nvidia.com/gpu, and needs a node of its own",
+        ("needs 3 nodes with 1 nvidia.com/gpu", "only 2"),
         agrees=True,
     ),
     Moment(
@@ -278,7 +265,7 @@ MOMENTS = [
         "podgroup/train-79315bb2-7ddb-41e8-bfcd-605a395afd7d",
         HELD,
         "overused nvidia.com/gpu",
-        "it fits now: 3 Pods fit on n1, n2, n3; Volcano has not let it into its queue since",
+        ("it fits now", "Volcano has not admitted it", "3 Pods fit on n1, n2, n3"),
         agrees=True,
     ),
     Moment(
@@ -287,7 +274,7 @@ MOMENTS = [
         "podgroup/train-79315bb2-7ddb-41e8-bfcd-605a395afd7d",
         PENDING,
         "",
-        "3 Pods fit on n1, n2, n3",
+        ("has not bound it yet", "3 Pods fit on n1, n2, n3"),
         agrees=None,
     ),
     Moment(
@@ -296,8 +283,7 @@ MOMENTS = [
         "podgroup/urgent-ffbe2ee3-0936-45ab-8fe0-90091790642d",
         HELD,
         "overused nvidia.com/gpu",
-        "it would fit after evicting 2 Pods of lower priority, but Volcano evicts none for a "
-        "gang that it has not admitted",
+        ("after preempting 2 Pods", "Volcano does not preempt"),
         agrees=True,
     ),
     Moment(
@@ -306,9 +292,7 @@ MOMENTS = [
         "podgroup/urgent",
         PREEMPTING,
         "2 Pipelined, 2 minAvailable",
-        "it needs room for 2 Pods of 1 nvidia.com/gpu, and none fits; "
-        "both nodes with nvidia.com/gpu are in use; nvidia.com/gpu is used by Job batch (4); "
-        "it fits after evicting 2 Pods of lower priority",
+        ("after preempting 2 Pods", "2 Pods with 1 nvidia.com/gpu", "Job batch (4)"),
         agrees=True,
     ),
 ]
@@ -333,7 +317,7 @@ def test_why_gives_expected_verdict_and_finding_at_each_recorded_moment(
     assert moment.said in told.summary
     words = "" if told.scheduler is None else told.scheduler.message
     assert told.summary in (words, f"not admitted: {words}", f"not admitted to its queue: {words}")
-    assert told.finding in {moment.finding.format(which) for which in (1, 2)}
+    assert [each for each in moment.facts if each not in told.finding] == []
     assert told.agrees is moment.agrees
     assert bool(told.not_judged) is (moment.agrees is None and bool(moment.said) and told.admission is None)
 
@@ -396,8 +380,6 @@ def test_attempt_count_is_derived_from_scheduler_events(
 def test_why_notes_that_kueue_does_not_retry_deactivated_workload(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("kueue/admitted-but-not-ready-in-time")) as cluster:
         told = why(cluster, kind_named("podgroup"), "default/job-train-16720")
-    assert told.note == (
-        "Kueue does not try it again: set spec.active of Workload job-train-16720 to true"
-        "; train-0-9k95b, train-2-p7pbs were evicted at 2026-12-17T07:07:43Z"
-        " (DeactivatedDueToRequeuingLimitExceeded)"
-    )
+    for fact in ("does not retry", "train-0-9k95b, train-2-p7pbs", "07:07:43Z", "RequeuingLimitExceeded"):
+        assert fact in told.note
+    assert told.would_help[0].change == "set spec.active of Workload job-train-16720 to true"

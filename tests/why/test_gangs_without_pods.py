@@ -14,6 +14,8 @@ from hypothesis import strategies as st
 
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect
 from ganger.queue.listing import queue_listing_of
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
@@ -28,9 +30,9 @@ from support.stores.empty_store import open_new_store
 
 GPU = "nvidia.com/gpu"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-ROOM, NO_ROOM = "there is room for it", "there is no room for it"
-UNEQUAL = "cannot tell: it does not say what each of its Pods requests"
-INVALID = "cannot tell: it is invalid: spec.podSets[0]."
+ROOM, NO_ROOM, UNKNOWN = "would fit", "would not fit", "cannot tell"
+UNEQUAL = UNKNOWN, "it does not say what each of its Pods requests"
+INVALID = "it is invalid: spec.podSets[0]."
 NODES = [node(name, gpu=8, labels={"h": "1"}) for name in ("n1", "n2")]
 
 
@@ -59,44 +61,50 @@ def _above(*values: str) -> Manifest:
     return {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [term]}}}
 
 
-def _finding(record: Advising) -> str:
-    return why(record.cluster, POD_GROUP, "default/g").finding
+def _check_why(record: Advising, verdict: str, words: str = "") -> None:
+    told = why(record.cluster, POD_GROUP, "default/g")
+    (status,) = (each.status for each in told.findings if each.code == Code.SCHEDULING_ROOM)
+    assert {Effect.CLEARED: ROOM, Effect.UNKNOWN: UNKNOWN}.get(status, NO_ROOM) == verdict
+    assert words in told.finding
 
 
 @pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("gang", "finding"),
     [
-        pytest.param(_volcano(12, worker=3), ROOM, id="one task fits"),
-        pytest.param(_volcano(15, worker=3), NO_ROOM, id="one task does not fit"),
+        pytest.param(_volcano(12, worker=3), (ROOM,), id="one task fits"),
+        pytest.param(_volcano(15, worker=3), (NO_ROOM,), id="one task does not fit"),
         pytest.param(_volcano(16, launcher=1, worker=2), UNEQUAL, id="a small launcher"),
         pytest.param(_volcano(12, launcher=1, worker=2), UNEQUAL, id="one Pod may be too large"),
         pytest.param(_volcano(16, worker=2), UNEQUAL, id="a member without a task"),
         pytest.param(_volcano(16, worker=3), UNEQUAL, id="no equal parts"),
         pytest.param(_volcano(16), UNEQUAL, id="no tasks"),
-        pytest.param(_volcano(17), f"{NO_ROOM}: it needs 17 {GPU} in all, the nodes have 16", id="the sum"),
-        pytest.param(_kueue(count=2), ROOM, id="a template fits"),
-        pytest.param(_kueue(count=3), NO_ROOM, id="limits are requests"),
-        pytest.param(_kueue(count=3, minCount=2), ROOM, id="partial admission"),
-        pytest.param(_kueue(count=2**31 - 1), "cannot tell: a gang of more than 20,000 Pods", id="huge"),
-        pytest.param(_kueue(count=0), "cannot tell: it asks for no Pods", id="empty"),
-        pytest.param(_kueue(count=-1), f"{INVALID}count: Invalid value: -1", id="negative"),
-        pytest.param(_kueue({"affinity": _above()}), f"{INVALID}template.spec.affinity.", id="Gt alone"),
-        pytest.param(_kueue({"overhead": {"cpu": "x"}}), f"{INVALID}template: ", id="no quantity"),
-        pytest.param(_kueue({"nodeName": "n1"}), "cannot tell: its Pods have a nodeName", id="nodeName"),
+        pytest.param(_volcano(17), (NO_ROOM, f"17 {GPU} in total, and the nodes have 16"), id="the sum"),
+        pytest.param(_kueue(count=2), (ROOM,), id="a template fits"),
+        pytest.param(_kueue(count=3), (NO_ROOM,), id="limits are requests"),
+        pytest.param(_kueue(count=3, minCount=2), (ROOM,), id="partial admission"),
+        pytest.param(_kueue(count=2**31 - 1), (UNKNOWN, "a gang of more than 20,000 Pods"), id="huge"),
+        pytest.param(_kueue(count=0), (UNKNOWN, "requests no Pods"), id="empty"),
+        pytest.param(_kueue(count=-1), (UNKNOWN, f"{INVALID}count: Invalid value: -1"), id="negative"),
+        pytest.param(
+            _kueue({"affinity": _above()}), (UNKNOWN, f"{INVALID}template.spec.affinity."), id="Gt alone"
+        ),
+        pytest.param(_kueue({"overhead": {"cpu": "x"}}), (UNKNOWN, f"{INVALID}template: "), id="no quantity"),
+        pytest.param(_kueue({"nodeName": "n1"}), (UNKNOWN, "its Pods have a nodeName"), id="nodeName"),
     ],
 )
 def test_why_and_whatif_report_room_no_room_or_cannot_tell(
-    sqlite_store: Store, gang: Manifest, finding: str
+    sqlite_store: Store, gang: Manifest, finding: tuple[str, ...]
 ) -> None:
-    _check_answers(Advising(sqlite_store, *NODES, gang), finding)
+    _check_answers(Advising(sqlite_store, *NODES, gang), *finding)
 
 
-def _check_answers(record: Advising, finding: str) -> None:
-    assert _finding(record).startswith(finding)
+def _check_answers(record: Advising, verdict: str, words: str = "") -> None:
+    _check_why(record, verdict, words)
     found = whatif(record.cluster, lambda _: [])
     assert found.same
-    assert finding.partition(":")[0] in render_whatif(found).plain.lower()
+    shown = " ".join(render_whatif(found).plain.lower().split())
+    assert ("cannot tell whether" if verdict == UNKNOWN else f". it {verdict}") in shown
 
 
 def _with_device(count: int) -> Manifest:
@@ -120,7 +128,7 @@ LOCAL = [
     volumes.local_class(),
     *({**volumes.volume(name, "local"), "status": {"phase": "Available"}} for name in "ab"),
 ]
-FITS_BUT = "cannot tell: 2 Pods fit on n1, n2 by the rules that ganger models, but its"
+FITS_BUT = "2 Pods fit on n1, n2 by the rules that ganger models, but its"
 VOLUME = f"{FITS_BUT} volume v"
 
 
@@ -128,34 +136,42 @@ VOLUME = f"{FITS_BUT} volume v"
 @pytest.mark.parametrize(
     ("objects", "finding"),
     [
-        pytest.param([*DEVICES, TEMPLATE, _with_device(4)], f"{ROOM}: 4 Pods fit on n1", id="a device each"),
+        pytest.param([*DEVICES, TEMPLATE, _with_device(4)], (ROOM, "4 Pods fit on n1"), id="a device each"),
         pytest.param(
             [*DEVICES, TEMPLATE, _with_device(5)],
-            f"{NO_ROOM}: it needs room for 5 Pods of 1 gpu device, and the usable nodes have room for 4",
+            (NO_ROOM, "5 Pods with 1 gpu device each, and only 4"),
             id="too few devices",
         ),
-        pytest.param([*DEVICES, _with_device(2)], f"{FITS_BUT} claims may decide", id="unread template"),
-        pytest.param([TEMPLATE, _with_device(2)], f"{FITS_BUT} claims may decide", id="unread devices"),
-        pytest.param([_with_device(2001)], "cannot tell: a gang with more than 2,000 claims", id="huge"),
-        pytest.param([*DEVICES, _volcano(17)], UNEQUAL, id="a sum with devices"),
-        pytest.param([DEFAULT_CLASS, _with_volume(storageClassName=None)], ROOM, id="default class"),
-        pytest.param([*LOCAL, _with_volume(of="local")], ROOM, id="a volume each"),
-        pytest.param([*LOCAL[:2], _with_volume(of="local")], f"{NO_ROOM}: 1 of the 2", id="too few volumes"),
-        pytest.param([_with_volume(of="other")], f"{VOLUME} has no known StorageClass", id="no class"),
         pytest.param(
-            [_with_volume(accessModes=[])], f"{INVALID}template.spec.volumes[0]", id="invalid claim"
+            [*DEVICES, _with_device(2)], (UNKNOWN, f"{FITS_BUT} claims may decide"), id="unread template"
+        ),
+        pytest.param(
+            [TEMPLATE, _with_device(2)], (UNKNOWN, f"{FITS_BUT} claims may decide"), id="unread devices"
+        ),
+        pytest.param([_with_device(2001)], (UNKNOWN, "a gang with more than 2,000 claims"), id="huge"),
+        pytest.param([*DEVICES, _volcano(17)], UNEQUAL, id="a sum with devices"),
+        pytest.param([DEFAULT_CLASS, _with_volume(storageClassName=None)], (ROOM,), id="default class"),
+        pytest.param([*LOCAL, _with_volume(of="local")], (ROOM,), id="a volume each"),
+        pytest.param([*LOCAL[:2], _with_volume(of="local")], (NO_ROOM, "1 of the 2"), id="too few volumes"),
+        pytest.param(
+            [_with_volume(of="other")], (UNKNOWN, f"{VOLUME} has no known StorageClass"), id="no class"
+        ),
+        pytest.param(
+            [_with_volume(accessModes=[])],
+            (UNKNOWN, f"{INVALID}template.spec.volumes[0]"),
+            id="invalid claim",
         ),
         pytest.param(
             [volumes.storage_class("now", delayed=False), _with_volume(of="now")],
-            f"{VOLUME} is bound before",
+            (UNKNOWN, f"{VOLUME} is bound before"),
             id="Immediate",
         ),
     ],
 )
 def test_room_check_includes_device_and_volume_claims_of_planned_pods(
-    sqlite_store: Store, objects: list[Manifest], finding: str
+    sqlite_store: Store, objects: list[Manifest], finding: tuple[str, ...]
 ) -> None:
-    _check_answers(Advising(sqlite_store, *NODES, *objects), finding)
+    _check_answers(Advising(sqlite_store, *NODES, *objects), *finding)
 
 
 @pytest.mark.parametrize(("group", "is_short"), [("g", False), ("other", True)])
@@ -176,21 +192,21 @@ def test_unread_or_tainted_nodes_give_cannot_tell_rather_than_no_room(
     sqlite_store: Store, gang: Manifest
 ) -> None:
     record = Advising(sqlite_store, gang)
-    assert _finding(record).startswith("cannot tell: no Node was read")
+    _check_why(record, UNKNOWN, "no Node was read")
     for gpus, taint, finding in (
-        (8, GPU, "cannot tell: it fits only with tainted nodes"),
-        (1, GPU, NO_ROOM),
-        (8, "node.kubernetes.io/not-ready", NO_ROOM),
+        (8, GPU, (UNKNOWN, "it fits only with tainted nodes")),
+        (1, GPU, (NO_ROOM,)),
+        (8, "node.kubernetes.io/not-ready", (NO_ROOM,)),
     ):
         record.see(node("n1", gpu=gpus, taints=[{"key": taint, "effect": "NoSchedule"}]))
-        assert _finding(record).startswith(finding)
+        _check_why(record, *finding)
 
 
 def test_whatif_reports_difference_if_new_node_may_make_room(sqlite_store: Store) -> None:
     record = Advising(sqlite_store, *NODES, pod("holder", gpu=1, node="n1"), _volcano(16))
     found = whatif(record.cluster, lambda fork: fork.apply([node("n3", gpu=8)]))
     assert not found.same
-    assert "Without it, there is no room" in render_whatif(found).plain
+    assert "Without it, it would not fit" in " ".join(render_whatif(found).plain.split())
 
 
 def test_planned_pods_get_the_default_priority(sqlite_store: Store) -> None:
@@ -221,7 +237,7 @@ def _full_pod_set() -> Manifest:
 
 
 def test_template_with_all_scheduling_fields_gets_definite_no_room(sqlite_store: Store) -> None:
-    assert _finding(Advising(sqlite_store, *NODES, _kueue(**_full_pod_set()))).startswith(NO_ROOM)
+    _check_why(Advising(sqlite_store, *NODES, _kueue(**_full_pod_set())), NO_ROOM)
 
 
 ODD_VALUES: tuple[Any, ...] = (None, 0, -1, 2**64, "", "Gt", "a b", "1e400", [], {}, [{}])

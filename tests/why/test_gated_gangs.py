@@ -17,18 +17,16 @@ HELD = [
     pytest.param(
         "kueue/not-admitted-quota",
         20,
-        "when Kueue admits it: its queue can get at most 4 ",
+        "when Kueue admits it: it needs 6 nvidia.com/gpu, and its queue allows 4",
         id="Kueue: quota",
     ),
     pytest.param("kueue/no-such-queue", 10, "when Kueue admits it: LocalQueue team-a", id="Kueue: no queue"),
     pytest.param("kueue/preempted", 122, "when Kueue admits it: it needs 6 ", id="Kueue: preempted"),
-    pytest.param(
-        "volcano/gang-lacks-gpus", 40, "when Volcano lets it into its queue: resource", id="Volcano"
-    ),
+    pytest.param("volcano/gang-lacks-gpus", 40, "when Volcano admits it: resource", id="Volcano"),
     pytest.param(
         "kueue/admitted-but-not-ready-in-time",
         119,
-        "Kueue does not try it again: set spec.active of Workload job-train-16720 to true",
+        "none: its Workload is deactivated",
         id="Kueue: deactivated",
     ),
 ]
@@ -79,7 +77,7 @@ def test_whatif_reports_that_node_deletion_takes_room_from_gated_gang(tmp_path: 
             "couldn't assign flavors to pod set main: insufficient quota for memory in flavor default, "
             "previously considered podsets requests (1Gi) + current podset request (2Gi) > maximum "
             "capacity (2Gi)",
-            ["its queue can get at most 2 GiB memory, it requests 3 GiB"],
+            ["it needs 3 GiB memory, and its queue allows 2 GiB"],
             ["raise the quota for memory in flavor default by 1 GiB"],
             id="too small",
         ),
@@ -87,7 +85,10 @@ def test_whatif_reports_that_node_deletion_takes_room_from_gated_gang(tmp_path: 
             "couldn't assign flavors to pod set main: insufficient unused quota for cpu in flavor a, 500m "
             "more needed, insufficient unused quota for nvidia.com/gpu in flavor b, 4 more needed. Pending "
             "the preemption of 1 workload(s)",
-            ["quota for cpu is in use, 0.5 more needed", "quota for nvidia.com/gpu is in use, 4 more needed"],
+            [
+                "it needs 0.5 more cpu than its queue has free",
+                "it needs 4 more nvidia.com/gpu than its queue has free",
+            ],
             [
                 "raise the quota for cpu in flavor a by 0.5",
                 "raise the quota for nvidia.com/gpu in flavor b by 4",
@@ -96,7 +97,7 @@ def test_whatif_reports_that_node_deletion_takes_room_from_gated_gang(tmp_path: 
         ),
         pytest.param(
             "insufficient quota for cpu in flavor a, request > maximum capacity (6 > 4)",
-            ["its queue can get at most 4 cpu, it requests 6"],
+            ["it needs 6 cpu, and its queue allows 4"],
             ["raise the quota for cpu in flavor a by 2"],
             id="too small, until 0.14",
         ),
@@ -129,8 +130,8 @@ def test_missing_quota_is_parsed_from_kueue_message(
             128,
             "default/job-batch-96345",
             [
-                "wait for the end of Job urgent",
-                "raise nominalQuota of ClusterQueue research in h100 from 8 to 12 nvidia.com/gpu",
+                "wait for Job urgent to finish",
+                "raise nominalQuota of ClusterQueue research in flavor h100 from 8 to 12 nvidia.com/gpu",
             ],
             id="there is no room either",
         ),
@@ -157,4 +158,5 @@ def test_queue_shows_gang_with_mixed_priorities_waits_for_its_own_change(tmp_pat
     changes = read_changes(RECORDINGS / "priority-mismatch.jsonl")
     with observed(tmp_path, changes) as cluster:
         (waiter,) = queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters
-    assert waiter.waits_for.startswith("when one of its own Pods or groups changes: 2 Pods (hi-0, hi-1) have")
+    assert waiter.waits_for.startswith("when one of its own Pods or groups changes: ")
+    assert all(each in waiter.waits_for for each in ("priority 0", "100", "hi-0, hi-1"))

@@ -47,13 +47,13 @@ def test_suspended_job_does_not_run(job, ask_record, ganger, tmp_path):
     dump.write_text(json.dumps(job.cluster.dump()))
     _, from_dump, _ = ganger("why", "job/train", "-n", "team", "-f", str(dump))
     for out in (ask_record(), from_dump):
-        assert out.startswith("Job team/train does not run: it is suspended")
+        assert out.startswith("Job team/train is not running: it is suspended")
         assert "Stopped" not in out
 
 
 def test_job_whose_pods_were_deleted_was_stopped(job, ask_record):
     job.delete_pods()
-    assert ask_record().startswith("Job team/train was stopped by the deletion of a Pod after 40m, and waits")
+    assert ask_record().startswith("Job team/train was stopped by the deletion of a Pod after 40m, and is")
 
 
 def test_wait_does_not_follow_a_stop_after_which_the_job_ran_again(job, ask_record):
@@ -63,7 +63,7 @@ def test_wait_does_not_follow_a_stop_after_which_the_job_ran_again(job, ask_reco
     job.cluster.wait(60)
     job.resume()
     out = ask_record()
-    assert out.startswith("Job team/train does not run")
+    assert out.startswith("Job team/train is not running")
     assert "Stopped once" in out
 
 

@@ -44,7 +44,8 @@ def test_a_failed_sweep_counts_the_pods_that_succeeded():
     job = sweep(succeeded=4, failedIndexes="1", **condition("Failed", "FailedIndexes"))
     done = [pod(f"done-{index}", job, "Succeeded") for index in range(4)]
     told = answer([NODE, job, *done, crashed("a", job), crashed("b", job)], subject(job))
-    assert "2 of its 6 Pods crashed" in headline_of(told).line
+    assert "exited with code 1" in told.findings[0].summary
+    assert "2 of its 6 Pods" in told.findings[0].text
     assert told.job.wanted == 1
 
 
@@ -63,7 +64,7 @@ def test_the_story_tells_a_time_without_pods(tmp_path):
     ]
 
 
-@pytest.mark.parametrize(("phase", "state"), [("Running", "does not run"), ("Pending", "has not started")])
+@pytest.mark.parametrize(("phase", "state"), [("Running", "is not running"), ("Pending", "has not started")])
 def test_a_terminating_pod_shows_whether_the_job_ran(phase, state):
     job = new_job("StatefulSet", replicas=1, template=TEMPLATE)
     leaving = pod("train-0", job, phase, deletionTimestamp=CREATED)
@@ -79,7 +80,7 @@ def test_a_job_is_deleted_while_its_pods_still_run():
 
 @pytest.mark.parametrize(
     ("status", "words"),
-    [({}, "have not started"), ({"failed": 1}, "do not run"), (condition("Failed"), "do not run")],
+    [({}, "have not started"), ({"failed": 1}, "are not running"), (condition("Failed"), "are not running")],
 )
 def test_the_list_says_what_it_counts(tmp_path, status, words):
     new = batch_job("new")

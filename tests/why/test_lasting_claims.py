@@ -21,7 +21,8 @@ def why_tune(name, forks=0):
 def test_job_waits_for_the_job_in_the_zone_of_its_disk():
     explanation = why_tune("busy-zone-of-volume", forks=20)
     assert explanation.outlook is Outlook.WAITING
-    assert explanation.would_help[0].change == "wait for the end of Job protein/old"
+    assert explanation.would_help[0].kind == "waitForJobs"
+    assert "Job protein/old" in explanation.would_help[0].change
 
 
 @pytest.mark.parametrize(
@@ -30,7 +31,7 @@ def test_job_waits_for_the_job_in_the_zone_of_its_disk():
         ("small-zone-of-volume", ["needs 5 nodes", "there are only 4", "pv-corpus) is in zone east-a"]),
         (
             "node-without-slice",
-            ["needs 3 nodes", "can use only 2 of the 3", "h200-03 has no ResourceSlice of gpu.nvidia.com"],
+            ["needs 3 nodes", "only 2 can be used", "h200-03 has no ResourceSlice of gpu.nvidia.com"],
         ),
     ],
 )
@@ -109,7 +110,9 @@ def test_headline_leaves_out_the_master_that_has_a_node_if_the_devices_cannot_be
     }
     template = template_without_group("node-without-slice")
     template["spec"]["resourceClaims"][0]["resourceClaimTemplateName"] = "either"
-    assert "1 of its 3 remaining Pods" in whatif("node-without-slice", either, pytorch_job(template))
+    said = whatif("node-without-slice", either, pytorch_job(template))
+    assert "1 of the 3 Pods" in said
+    assert "1 of 4 would be scheduled" in said
 
 
 def pytorch_job(template):

@@ -33,8 +33,8 @@ def test_every_finding_code_gets_one_untested_next_step(status, tried):
 @pytest.mark.parametrize(
     ("code", "words"),
     [
-        ("scheduling.notJudged", "kube-scheduler runs, and read its log"),
-        ("scheduling.room", "kube-scheduler runs, and read its log"),
+        ("scheduling.notJudged", "kube-scheduler is running, and read its log"),
+        ("scheduling.room", "kube-scheduler is running, and read its log"),
         ("queue.notRead", "ask again"),
         ("queue.sentElsewhere", "other cluster"),
     ],
@@ -84,9 +84,9 @@ def steps(*objects):
         (claim("data", None), local_class(), "install a provisioner"),
         (claim("data", ""), DISK, "again with a StorageClass"),
         (claim("data", "dsk"), DISK, "with a class that exists (disk)"),
-        (claim("data", "disk"), DISK, "runs, and read the Events of PersistentVolumeClaim data"),
+        (claim("data", "disk"), DISK, "is running, and read the Events of PersistentVolumeClaim data"),
         (claim("data", "local"), local_class(), "create a PersistentVolume of class local"),
-        (claim("data", volumeName="other"), DISK, "names available to it"),
+        (claim("data", volumeName="other"), DISK, "the volume named in PersistentVolumeClaim data"),
     ],
 )
 def test_an_unbound_claim_gets_the_step_for_its_fault(wanted, known, words, is_suspended):

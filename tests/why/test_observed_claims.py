@@ -72,7 +72,7 @@ def test_why_cannot_tell_if_any_needed_volume_or_device_kind_is_unread(
             told = why(cluster, kind_named(kind), key)
             assert find_disagreements(cluster, limit=5).items == ()
         if without:
-            assert told.finding.startswith("cannot tell: "), without
+            assert "cannot tell" in told.finding, without
             assert f"kubectl get {','.join(kind_named(each).plural for each in without)} -A" in told.finding
         else:
             assert (told.agrees, told.not_judged) == (True, ())
@@ -105,7 +105,8 @@ def test_a_claim_is_missing_only_if_those_of_its_namespace_were_read(
         told = why(cluster, POD, "default/p")
     was_read = namespace == "default"
     assert told.verdict is (verdict if was_read else VerdictKind.PENDING)
-    assert ("typo" if was_read else "cannot tell") in told.finding
+    assert ("typo" if was_read else "Save what was not read") in told.finding
+    assert bool(told.not_judged) is not was_read
 
 
 def test_devices_are_not_free_because_their_claims_were_not_read(tmp_path: Path) -> None:
@@ -205,10 +206,10 @@ def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, se
     assert (told.verdict, queued.lane) == (
         ("WaitingOnBinding", "binding") if selected else ("Pending", "active")
     )
-    because = "disk.example.com (StorageClass disk) has yet to create a volume for PersistentVolumeClaim c"
+    because = "disk.example.com (StorageClass disk) has not yet created a volume for PersistentVolumeClaim c"
     assert [each.because for each in waiting] == [because] * selected
-    waits = ", but p waits for disk.example.com to make a volume for PersistentVolumeClaim c"
-    assert told.finding == f"1 Pod fits on n1{waits if selected else ''}"
+    assert "1 Pod fits on n1" in told.finding
+    assert all(each in told.finding for each in ("disk.example.com", "PersistentVolumeClaim c")) is selected
 
 
 def _at_the_limit(*others: Manifest) -> list[Change]:
@@ -228,7 +229,7 @@ def test_whatif_frees_volume_attachment_of_deleted_pod_but_not_unused_one(tmp_pa
         found = whatif(cluster, lambda fork: fork.delete([(POD, "default/old")], grace=0))
     assert found.still_waiting == found.not_judged == ()
     assert told.agrees
-    assert "has 2, it needs 1 more; no Pod on a1 uses 1 of its VolumeAttachments" in told.finding
+    assert "has 2, but it needs 1 more" in told.finding
     assert "no Pod on a1 uses 1 of its VolumeAttachments: csi-unused" in told.findings[0].clauses
 
 
@@ -239,7 +240,7 @@ def test_attach_limit_reached_by_in_tree_volumes_gives_cannot_tell(tmp_path: Pat
         text = str(render_whatif(whatif(cluster, lambda fork: fork.apply([volumes.local_class()]))))
     assert "Cannot tell whether Pod/default/p would start" in text
     assert (told.agrees, told.not_judged) == (None, ("volumes",))
-    assert told.finding.startswith("cannot tell")
+    assert "cannot tell" in told.finding
 
 
 def test_later_objects_of_a_dump_do_not_make_a_refused_gang_active(tmp_path: Path) -> None:

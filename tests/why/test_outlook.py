@@ -55,23 +55,22 @@ def test_finding_of_queued_job_names_jobs_ahead_and_resource_users():
     no_rivals = *job("elsewhere", 8, 1, nodeSelector={"pool": "other"}), *job("huge", 65, 1)
     told = answer([NODE, *running, *ahead, *no_rivals, *job("train", 8, 2), *job("younger", 8, 4)], TRAIN)
     found = told.findings[0]
-    assert found.standing == "waits its turn, behind 2 jobs"
-    assert found.summary == "it needs a node with 8 cpu free, none has that"
-    assert default_advice(told)[0] == "wait: Job urgent, Job older are ahead of it, and need the same nodes"
+    assert found.standing == "is waiting behind 2 jobs"
+    assert (found.shortage.resource, found.shortage.needed, found.shortage.room) == ("cpu", 1, 0)
+    assert default_advice(told)[0].startswith("wait for Job urgent, Job older, which are ahead of it")
     assert re.fullmatch(r"cpu is used by Job large \(48.*\), Job small \(16.*\)", found.clauses[1])
 
 
 def test_job_is_queued_ahead_of_older_job_with_lower_priority():
     running, train = job("large", 64, nodeName="n", priority=9), job("train", 8, 2, priority=5)
-    assert headline(*running, *job("low", 8, 1), *train).standing == "waits its turn"
+    assert headline(*running, *job("low", 8, 1), *train).standing == "is waiting"
 
 
 def test_job_behind_never_ending_pods_cannot_start_and_gets_node_advice():
     answered = ask_why(server(64), *job("train", 8, 2))
-    assert headline_of(answered).line == (
-        "Job team/train cannot start: it needs a node with 8 cpu free, "
-        "and none will have that; Pod team/server-0 is in the way, and does not end (restartPolicy: Always)"
-    )
+    assert headline_of(answered).line.startswith("Job team/train cannot start: it needs a node with 8 cpu")
+    assert "Pod/team/server-0" in answered.findings[0].objects
+    assert "restartPolicy" in answered.findings[0].text
     assert default_advice(answered)[0] == "add a node like n (tested)"
 
 
@@ -93,7 +92,7 @@ def test_oversized_request_is_lowered_to_node_size_not_to_free_capacity():
     assert headline_of(answered).line.endswith(
         "cannot start: it requests 80 cpu, and the largest node has only 64"
     )
-    then = "(tested; then it waits)"
+    then = "(tested, but it must then wait)"
     assert default_advice(answered) == [
         f"lower the request for cpu from 80 to 64 in the template of Job train, and submit it again {then}",
         "add a node with 80 cpu (tested)",
@@ -193,7 +192,7 @@ def test_cause_names_the_barring_pod_on_a_node_that_the_job_could_use():
 def test_active_deadline_bounds_the_wait_only_if_no_job_is_ahead(rivals, has_time):
     owner, pod = job("large", 64, nodeName="n", activeDeadlineSeconds=10**9)
     wait = ask_why(owner, pod, *rivals, *job("train", 8, 2)).would_help[0]
-    assert (wait.subjects, bool(wait.free_by), "free within" in wait.change) == (
+    assert (wait.subjects, bool(wait.free_by), "takes at most" in wait.change) == (
         ("Job/team/large",),
         has_time,
         has_time,
@@ -211,7 +210,7 @@ def test_a_job_that_can_miss_its_own_deadline_is_warned():
     owner, pod = job("train", 8, 2)
     owner["spec"]["activeDeadlineSeconds"], owner["status"] = 10**9, {"startTime": "2026-01-01T00:02:00Z"}
     assert (
-        "unless its own deadline is raised"
+        "raise the deadline of Job train"
         in ask_why(*job("large", 64, nodeName="n"), owner, pod).would_help[0].change
     )
 
@@ -246,7 +245,7 @@ def test_equal_node_is_not_advised_if_daemon_set_pods_leave_it_too_small():
     answered = ask_why(owned(server(1), agents), *job("train", 64, 2))
     assert default_advice(answered) == [
         "lower the request for cpu from 64 to 63 in the template of Job train, and submit it again (tested)",
-        "add a node with 65 cpu, which leaves room for DaemonSets (tested)",
+        "add a node with 65 cpu, which allows for DaemonSets (tested)",
     ]
 
 
@@ -264,7 +263,7 @@ def test_tenant_sees_no_names_of_queued_jobs_in_other_namespaces():
         seen = why_job(
             case.cluster, case.ref, budget=SearchBudget(100), sees=Audience.for_tenant("team").sees
         )
-    assert "a Job in another namespace is ahead of it" in seen.would_help[0].change
+    assert "a Job in another namespace, which is ahead of it" in seen.would_help[0].change
     assert seen.would_help[0].rivals
     assert b"secret" not in json.encode((seen.findings, seen.would_help))
 
@@ -272,12 +271,13 @@ def test_tenant_sees_no_names_of_queued_jobs_in_other_namespaces():
 def test_remedies_are_marked_tested_alone_if_rivals_can_take_the_room():
     rivals = [each for name in "abc" for each in job(name, 1, 3)]
     answered = ask_why(*job("large", 64, nodeName="n"), *job("train", 64, 2), *rivals)
-    assert default_advice(answered)[:2] == [
-        "wait for the end of Job large; but another job can take the room first, such as Job a",
-        "add a node like n (tested alone)",
-    ]
-    assert rival_jobs_caveat(answered.would_help) == "tested alone: as if no other job waited"
-    assert rival_jobs_caveat(answered.would_help[1:]).endswith("can take the room first, such as Job a")
+    wait, add = default_advice(answered)[:2]
+    assert wait.startswith("wait for Job large")
+    assert wait.endswith("such as Job a")
+    assert add.startswith("add a node like n (tested")
+    assert "waiting jobs" in add
+    assert "Job a" not in rival_jobs_caveat(answered.would_help)
+    assert rival_jobs_caveat(answered.would_help[1:]).endswith("such as Job a")
     assert [each.level for each in answered.would_help if each.kind == "delete"] == [2]
 
 

@@ -130,7 +130,8 @@ def test_a_gang_without_members_takes_the_finding_of_the_job_that_should_create_
 
     of_tree = answer(objects, "CompositePodGroup/genomics/rlhf").findings[0]
 
-    assert set(of_job.clauses) <= set(of_tree.clauses)
+    assert of_tree.summary.endswith(of_job.summary)
+    assert set(of_job.further_clauses) <= set(of_tree.further_clauses)
     assert of_tree.said == of_job.said
 
 

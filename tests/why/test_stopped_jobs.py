@@ -30,7 +30,7 @@ def ask(tmp_path, capsys, monkeypatch):
 def test_headline_of_a_waiting_job_names_its_preemptor_and_no_warning_repeats_that(ask):
     code, out = ask(preempted_job(), "job/train", "-n", "nlp")
     assert code == 1
-    assert out.startswith("Job nlp/train was preempted by Job hot, and waits again: it needs 16")
+    assert out.startswith("Job nlp/train was preempted by Job hot, and is waiting: it needs 16")
     assert "Stopped at least once" in out
     assert out.lower().count("preempted") == 1
     assert "To prevent" not in out
@@ -51,7 +51,9 @@ def test_preemptor_of_equal_priority_did_not_overtake():
     for each in objects:
         if each["kind"] in ("Workload", "Pod"):
             each["spec"]["priority"] = 0
-    assert headline_of(answer(objects, TRAIN)).state == "was preempted by Job hot, and waits again"
+    told = answer(objects, TRAIN)
+    assert headline_of(told).state == "was preempted by Job hot, and is waiting"
+    assert not told.findings[0].overtaking
 
 
 def test_job_that_runs_again_exits_with_0_and_gets_the_cure_of_a_repeated_cause(ask):
@@ -74,7 +76,7 @@ def test_level_2_lists_each_stop_of_a_failed_job(ask):
         "--level",
         "2",
     )
-    assert out.startswith("SparkApplication ml/shuffle has failed Pods")
+    assert out.startswith("SparkApplication ml/shuffle has failed: ")
     assert all(f"(Pod shuffle-4c1e-exec-{number}" in out for number in range(1, 6))
 
 

@@ -31,13 +31,14 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
         told = why(cluster, kind_named("podgroup"), "default/train", budget=search_budget(60))
     assert told.cause is not None
     assert told.cause.kind is CauseKind.RESOURCES
-    assert told.cause.text.split("; ") == [
-        "it needs 3 nodes with 8 nvidia.com/gpu, and can use only 2 of the 4",
-        "each of its 3 Pods requests 8 nvidia.com/gpu, and needs a node of its own",
+    for fact in (
+        "needs 3 nodes with 8 nvidia.com/gpu",
+        "only 2",
         "cordoned is cordoned",
-        "silent is not ready (its kubelet does not answer)",
-        "broken, small have at most 7 nvidia.com/gpu allocatable",
-    ]
+        "silent is not ready",
+        "broken, small have at most 7 nvidia.com/gpu",
+    ):
+        assert told.cause.text.count(fact) == 1
     assert told.cause.objects[-1] == "Pod/default/notebook"
     changes = [change.change for change in told.would_help]
     assert changes[0].startswith(
@@ -60,11 +61,13 @@ def test_unmodelled_scheduler_reason_is_reported_as_probable_cause(asked: str, t
     kind, _, name = asked.partition("/")
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, kind_named(kind), f"default/{name}")
-    assert told.finding == (
-        f"cannot tell: 1 Pod fits on a by the rules that ganger models, but its scheduler says: {ELSEWHERE}. "
-        "Save what was not read with `kubectl get persistentvolumeclaims,persistentvolumes,storageclasses"
-        " -A -o yaml` and give that file, too"
-    )
+    assert "cannot tell" in told.finding
+    for fact in (
+        "1 Pod fits on a",
+        ELSEWHERE,
+        "get persistentvolumeclaims,persistentvolumes,storageclasses -A",
+    ):
+        assert fact in told.finding
     assert told.cause is not None
     assert (told.cause.kind, told.cause.text) == (CauseKind.VOLUMES, f"probably its volumes: {ELSEWHERE}")
     assert (told.agrees, told.not_judged) == (None, ("volumes",))

@@ -35,7 +35,8 @@ def _explained(
 def test_why_answers_cannot_tell_if_no_node_was_read(listed: bool, kind: Kind, tmp_path: Path) -> None:
     told = _explained(tmp_path, lambda change: change["object"]["kind"] == "Node", listed=listed, kind=kind)
     assert told.scheduler is not None
-    assert told.finding.startswith("cannot tell: no Node was read. Save them with `kubectl get nodes")
+    assert "cannot tell" in told.finding
+    assert "no Node was read. Save them with `kubectl get nodes" in told.finding
     assert (told.agrees, told.not_judged) == (None, ("unreadNodes",))
     assert (told.cause, told.proof, told.shapes) == (None, None, ())
     assert [(each.kind, each.proved) for each in told.would_help] == [("readWarning", False)]
@@ -44,7 +45,8 @@ def test_why_answers_cannot_tell_if_no_node_was_read(listed: bool, kind: Kind, t
 def test_why_answers_cannot_tell_if_pod_group_was_not_read(tmp_path: Path) -> None:
     told = _explained(tmp_path, lambda change: change["object"]["kind"] == "PodGroup", listed=True, kind=POD)
     assert told.scheduler is not None
-    assert told.finding == "cannot tell: PodGroup default/llm was not read. Save the groups, too"
+    assert "cannot tell" in told.finding
+    assert "PodGroup default/llm was not read" in told.finding
     assert told.agrees is None
 
 

@@ -25,6 +25,5 @@ def test_wait_is_an_example_exactly_if_other_jobs_would_do(used, wanted):
     named = {Ref.parse(each).name for each in wait.subjects}
     assert named in enough
     is_only_way = all(named <= jobs for jobs in enough)
-    assert wait.change.startswith(
-        "wait for the end of" if is_only_way else "wait until running jobs end, for example"
-    )
+    assert wait.kind == "waitForJobs"
+    assert ("for example" in wait.change) is not is_only_way

@@ -88,7 +88,7 @@ def test_default_why_output_shows_a_wait_or_a_tested_remedy_within_line_limit(
     job, saved = cluster.waiting[-1], cluster.save(tmp_path / "busy.json")
     code, out, _ = Ganger(capsys, monkeypatch)("why", f"job/{job.name}", "-n", job.team, "-f", saved)
     assert code == 1
-    assert "(tested" in out or "Would help   wait: " in out
+    assert "(tested" in out or "Would help   wait for " in out
     assert len(out.splitlines()) <= MAX_ANSWER_LINES
 
 
@@ -128,12 +128,12 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
         now = recorded_day.event(jobs[key].arrival).at + int(waits[key] * SECOND / 2)
         at = {"position": recorded_day.log.position_at(now), "now": now}
         told = why_job(recorded_day, Ref.parse(f"Job/{key}"), budget=SearchBudget(None), **at)
-        assert harmless(told) or re.match("wait: .* ahead of it", told.would_help[0].change), key
+        assert harmless(told) or re.match("wait for .* ahead of it", told.would_help[0].change), key
 
 
 def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/speech/j136"), position=3677, budget=SearchBudget(None))
-    assert told.findings[0].standing == "waits, and 7 later jobs overtook it"
+    assert told.findings[0].overtaking.startswith("7 later jobs ")
     assert told.findings[0].summary.endswith("ClusterQueue speech has 2 free")
     wait, more, *others = told.would_help
     assert any(

@@ -55,7 +55,7 @@ class TestRack:
     def test_faulty_or_cordoned_node_is_named_and_first_remedy_reopens_it(self, make, spec, words, commands):
         told = ask_why(make, spec)
         rack = (
-            "the best rack, n32-rack0, has 2 that it can use"
+            "the best rack, n32-rack0, has only 2 that it can use"
             if make is native
             else f"in rack n32-rack0, {BAD}"
         )
@@ -94,8 +94,9 @@ def test_one_repair_is_enough_where_each_of_many_racks_has_faults(policy, log):
     told = why_job(
         in_log(memory, log), Ref.parse("PodGroup/default/train"), now=memory.now, budget=SearchBudget(12)
     )
-    assert told.findings[0].summary.endswith("the best rack, r29, has 3 that it can use")
-    assert "n117 has the taint" in told.findings[0].text
+    assert (told.findings[0].shortage.needed, told.findings[0].shortage.room) == (4, 3)
+    assert "rack, r29," in told.findings[0].summary
+    assert "n117 has the taint" in told.findings[0].summary
     assert told.would_help[0].change.startswith("repair node n117, then remove the taint")
 
 

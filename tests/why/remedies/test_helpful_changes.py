@@ -214,12 +214,7 @@ CASES = [
             ]
         ),
         "Pod/default/a",
-        [
-            (
-                "create a PriorityClass with value 10 that may preempt, and name it in Pod a, "
-                "and create it again"
-            )
-        ],
+        [("create a PriorityClass with value 10 that may preempt, and use it in Pod a, and create it again")],
         id="leave to preempt",
     ),
     pytest.param(
@@ -234,7 +229,7 @@ CASES = [
         GANG,
         [
             "lower minCount to 1",
-            "recreate 2 Pods (trainer-0, trainer-1), to be tried after the others",
+            "recreate 2 Pods (trainer-0, trainer-1), so that the scheduler places them after the others",
         ],
         id="the order of members",
     ),
@@ -285,7 +280,7 @@ CASES = [
         [
             "delete Pod default/notebook",
             (
-                "create a PriorityClass with value 1, and name it in PodGroup default/trainer "
+                "create a PriorityClass with value 1, and use it in PodGroup default/trainer "
                 "and all its members, and create them again"
             ),
         ],

@@ -113,13 +113,13 @@ def test_the_rack_with_more_room_now_wins_a_tie(idle):
 
 def test_a_zone_with_enough_nodes_is_ruled_out_by_a_sibling():
     text = text_of(TREE, cluster("best-domain-of-tree"))
-    assert "zone east-a is ruled out: PodGroup rl-sim needs nodes with pool=l40, and east-a has none" in text
+    assert "PodGroup rl-sim needs nodes with pool=l40" in text.partition("zone east-a is ruled out")[2]
 
 
-@pytest.mark.parametrize("outlook", ["cannot start", "waits its turn"])
+@pytest.mark.parametrize("outlook", ["cannot start", "is waiting"])
 def test_a_rack_with_enough_nodes_is_ruled_out_by_cordons(outlook):
     objects = cluster("move-into-idle-rack")
-    if outlook == "waits its turn":
+    if outlook == "is waiting":
         objects = [each for each in objects if each["metadata"].get("namespace") != "serve"]
     for each in objects:
         if "hr2" in each["metadata"].get("labels", {}).values():
@@ -135,4 +135,5 @@ def test_a_rack_with_enough_nodes_is_ruled_out_by_cordons(outlook):
 )
 def test_more_nodes_than_the_gpus_suggest_have_a_reason(cpu, reason):
     text = text_of(TREE, cluster("spread-needs-more-nodes", ('"cpu": "32"', f'"cpu": "{cpu}"')))
-    assert f"add 3 nodes like h200-01, although 1 would have enough GPUs: {reason}" in text
+    assert "add 3 nodes like h200-01" in text
+    assert f"1 would have enough GPUs, but {reason}" in text

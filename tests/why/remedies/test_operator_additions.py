@@ -10,21 +10,24 @@ from support.paths import DATA
 
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "additions" / "cases.json.gz").read_bytes()))
 TOLD = {
-    "jobset-exclusive-other": ("each rack is taken: by Pod other-", ["delete jobset.jobset.x-k8s.io other"]),
-    "jobset-exclusive-no-label": ("no node has the label rack", ["label node n0 rack="]),
+    "jobset-exclusive-other": ("Pod other-", ["delete jobset.jobset.x-k8s.io other"]),
+    "jobset-exclusive-no-label": (
+        "a rack of its own (exclusive-topology), and no node has",
+        ["label node n0 rack="],
+    ),
     "jobset-small-rack": ("n1 is cordoned", []),
     "jobset-two-quotas": ("for count/jobs.batch is 1", ['{"count/jobs.batch":"2","pods":"4"}']),
     "kueue-lws-other-queue": ("LocalQueue big, after you delete it", []),
     "kueue-lws-quota": ("from 5 to 12 cpu", []),
     "kueue-ray-submitter": ("from 4 to 6 cpu", ['"value":"6"']),
-    "lws-zero": ("so it wants no Pod", ['{"replicas":1}']),
+    "lws-zero": ("spec.replicas is 0", ['{"replicas":1}']),
     "ray-autoscaled-too-many": (
-        "its role w needs room for 5 Pods of 4 cpu, and its nodes have room for 3",
+        "5 Pods with 4 cpu each, and only 3",
         [],
     ),
     "ray-autoscaler-quota": ("it needs 5.5 cpu", ['{"requests.cpu":"6"}']),
     "ray-job-quota": ("4 wanted", ['{"limits.cpu":"6","pods":"4"}']),
-    "ray-limitrange": ("container wait-gcs-ready has requests.cpu 200m", ['"value":"200m"']),
+    "ray-limitrange": ("container wait-gcs-ready requests 200m", ['"value":"200m"']),
     "ray-service-quota": ("spec.hard for services is 0", ['{"services":"1"}']),
 }
 

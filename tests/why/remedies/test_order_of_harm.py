@@ -96,7 +96,7 @@ def test_kai_priority_remedy_needs_preemptible_victim_in_same_queue(other, offer
 
 def test_remedy_for_preempted_job_waits_for_preemptor_and_stops_no_job():
     remedies = helps(CASES["kai-was-reclaimed"]["items"])
-    assert "wait for the end of Job other" in [each.change for each in remedies]
+    assert "wait for Job other to finish" in [each.change for each in remedies]
     assert not any(each.loses for each in remedies)
 
 

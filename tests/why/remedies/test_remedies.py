@@ -113,7 +113,7 @@ def test_insufficient_remedy_is_unproved_and_names_remaining_obstacle(tmp_path):
     with case_of(tmp_path, node("a"), quota(1), job(ONE_GPU), pod_of("train", 0, "a")) as case:
         found = {each.kind: each for each in helps(case).values()}
     assert (found["raiseQuota"].proved, found["addNodes"].proved) == (False, False)
-    assert "no room" in found["raiseQuota"].remains
+    assert "needs a node with 1 nvidia.com/gpu" in found["raiseQuota"].remains
     assert "ResourceQuota cap has 0 free" in found["addNodes"].remains
     assert found["lowerMinimum"].proved
 
@@ -217,7 +217,7 @@ def test_lower_request_remedy_is_proved_only_if_all_replicas_fit(tmp_path, nodes
     with case_of(tmp_path, *map(node, nodes), top, old, new, kind="StatefulSet") as case:
         (lower,) = (each for text, each in helps(case).items() if text.startswith("lower the request"))
         assert lower.proved is is_enough
-        assert lower.change.endswith("then delete its Pods that wait, if it can run with 1 nvidia.com/gpu")
+        assert lower.change.endswith("then delete its waiting Pods, if it can run with 1 nvidia.com/gpu")
 
 
 def remedy(kind, *lost, proved=True, **fields):

@@ -28,8 +28,8 @@ def test_the_start_of_a_sibling_does_not_help_a_job(used):
 
 def test_a_root_names_the_group_that_never_starts():
     text = text_of(ROOT, root(), *child("big", 1, 16), *child("eval", 1, 2), *running(8))
-    assert "for starting one of them, not all" in text
-    assert "waiting will never start big: PodGroup big requests 16 cpu" in text
+    assert "for starting just one of them" in text
+    assert "waiting will not start big, because PodGroup big requests 16 cpu" in text
 
 
 def test_only_the_pods_that_fit_are_said_to_fit():
@@ -54,13 +54,14 @@ def test_a_lower_minimum_shrinks_the_job_of_that_group(subject, owns_group):
 
 def test_a_group_without_pods_gets_the_cause_of_its_job():
     text = text_of("Job/team/learn", root(2), *child("learn", 1, 1), *child("roll", 2, 1, suspend=True))
-    assert "Job roll has not created the missing Pods: it is suspended" in text
+    assert "cannot start: Job roll has not created" in text
+    assert "it is suspended" in text
     assert "resume Job roll" in text
 
 
 def test_groups_that_share_a_pool_are_not_called_the_whole_gang():
     groups = [*child("head", 1, 1, "b"), *child("learn", 2, 2), *child("roll", 3, 2)]
     text = text_of(ROOT, node("b", 1), root(3), *groups)
-    assert "and the usable nodes have" in text
+    assert "cannot start: learn and roll need" in text
     assert "head (1 Pod), learn (2 Pods) and roll (3 Pods) must start together" in text
     assert "this counts learn (2 Pods) and roll (3 Pods)" in text

@@ -1,0 +1,151 @@
+"""A headline is one short cause, is the same in every view, and is not said again below it."""
+
+import json
+import re
+
+import pytest
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from ganger.domain.kube.phrase import Ref
+from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.finding import Effect, Outlook, Stage
+from ganger.store.log import EventLog
+from ganger.why.answer.headline import could_change_answer, headline_of, warnings_not_yet_shown
+from ganger.why.question import why_job
+from ganger.why.waiting.overview import unstarted_jobs_overview
+from support.commands.cli_world import Ganger
+from support.objects.build import node
+from support.objects.gpu_cluster import GpuCluster, job, nodes
+from support.objects.saved import saved_clusters
+from support.objects.saved_inputs import SavedInput
+from support.paths import REPO
+from support.questions.asking import STOPPED_JOBS, answer, in_log, preempted_job, report
+from support.running.observed import added, observed
+
+EXAMPLES = map(SavedInput, sorted(REPO.glob("examples/clusters/*.json")))
+SAVED = dict(saved_clusters()) | {each.name: each.objects() for each in EXAMPLES}
+CAUSE_IN_OTHER_JOB = {"said_once/cases.json.gz:cause-of-child"}
+"""The list does not follow a gang's missing members to their job, which has a row of its own."""
+LONGEST_HEADLINE = 220
+QUOTED = re.compile(r"""(?<!\w)(["'`]).*?\1(?!\w)""")
+TAINT = {"key": "dedicated", "effect": "NoSchedule"}
+
+
+def faults_of_headline(told):
+    headline = headline_of(told)
+    summary, clauses = told.findings[0].summary, told.findings[0].clauses[1:]
+    faults = {
+        "has a semicolon": "; " in summary,
+        "has a colon": ": " in QUOTED.sub("", summary),
+        "is repeated by a clause": any(summary in each for each in clauses),
+        "is too long": len(headline.line) > LONGEST_HEADLINE,
+    }
+    return [f"{fault}: {headline.line}" for fault, is_found in faults.items() if is_found]
+
+
+@pytest.mark.slow(one_in=29, ci_one_in=5)
+@pytest.mark.parametrize("name", SAVED)
+def test_headline_is_one_short_cause_and_the_list_of_all_jobs_has_the_same(name, tmp_path):
+    with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:
+        for listed in unstarted_jobs_overview(cluster, None, None).items:
+            told = why_job(cluster, Ref(listed.job.kind, listed.job.namespace, listed.job.name))
+
+            assert faults_of_headline(told) == []
+            main = told.findings[0]
+            assert listed.findings[0].summary in (
+                main.clauses if name in CAUSE_IN_OTHER_JOB else [main.summary]
+            )
+
+
+@pytest.fixture
+def why(capsys, monkeypatch, tmp_path):
+    def ask(objects, *words):
+        dump = tmp_path / "dump.json"
+        dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        return " ".join(Ganger(capsys, monkeypatch)("why", *words, "-f", str(dump)).out.split())
+
+    return ask
+
+
+@pytest.mark.parametrize(
+    ("closing", "obstacle"),
+    [({"unschedulable": True}, "cordoned"), ({"taints": [TAINT]}, "dedicated")],
+    ids=["cordon", "taint"],
+)
+@pytest.mark.parametrize(("size", "decides"), [(3, True), (4, False)])
+def test_summary_names_a_closed_node_only_if_the_job_would_fit_with_it(closing, obstacle, size, decides):
+    objects = [*nodes(2), node("closed", gpu=8, **closing), *job("train", 8, size)]
+
+    main = answer(objects, "PodGroup/default/train").findings[0]
+
+    assert (main.shortage.needed, main.shortage.room) == (size, 2)
+    (naming,) = (each for each in main.clauses if "closed" in each)
+    assert obstacle in naming
+    assert (naming == main.summary) is decides
+
+
+@pytest.mark.parametrize("count", [0, 1, 2])
+def test_overtaking_is_a_field_and_a_line_below_the_headline(count, sqlite_store):
+    memory = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job("first", 1), job("big", 8)).run(60)
+    memory.submit(*(job(f"later-{number}", 1) for number in range(count))).run(60)
+
+    told = why_job(in_log(memory, EventLog(sqlite_store, "log")), Ref("Pod", "default", "big"))
+
+    main, headline = told.findings[0], headline_of(told)
+    assert "later" not in headline.line
+    assert not any("later job" in each for each in main.clauses)
+    if count:
+        assert main.overtaking.startswith(f"{count} later job")
+        assert headline.clauses[-1] == main.overtaking
+        assert main.text.endswith(f"; {main.overtaking}")
+    else:
+        assert main.overtaking is UNSET
+
+
+@pytest.mark.parametrize(
+    ("outlook", "status", "stage", "is_shown"),
+    [
+        pytest.param(Outlook.STUCK, Effect.BLOCKS, Stage.QUEUE, False, id="it cannot start"),
+        pytest.param(Outlook.WAITING, Effect.BLOCKS, Stage.QUEUE, True, id="it is waiting"),
+        pytest.param(Outlook.UNKNOWN, Effect.BLOCKS, Stage.QUEUE, True, id="the outlook is unknown"),
+        pytest.param(Outlook.STUCK, Effect.WOULD_BLOCK, Stage.QUEUE, True, id="the cause is predicted"),
+        pytest.param(Outlook.STUCK, Effect.BLOCKS, Stage.CONTROLLER, True, id="the cause may be a symptom"),
+        pytest.param(Outlook.STUCK, Effect.BLOCKS, Stage.CREATION, True, id="the kinds are of its stage"),
+    ],
+)
+def test_unread_kinds_are_left_out_only_if_the_job_surely_cannot_start(outlook, status, stage, is_shown):
+    told = answer(report("no-service-account"), "Job/team-ff/tune")
+    main, unread, other = told.findings
+    assert (unread.is_about_unread, unread.stage) == (True, Stage.CREATION)
+    main = replace(main, status=status, stage=stage)
+    told = replace(told, outlook=outlook, findings=(main, unread, other))
+
+    assert could_change_answer(unread, told) is is_shown
+    assert could_change_answer(other, told)
+
+
+def test_level_2_has_the_unread_kinds_that_the_short_answer_leaves_out(why):
+    objects, words = preempted_job(), ("job/train", "-n", "nlp")
+    for queue in (each for each in objects if each["kind"] == "LocalQueue"):
+        queue["metadata"]["name"] = "renamed"
+
+    assert "cannot start" in why(objects, *words)
+    assert "ResourceQuotas were not read" not in why(objects, *words)
+    assert "ResourceQuotas were not read" in why(objects, *words, "--level", "2")
+
+
+def test_failed_condition_is_no_warning_beside_has_failed():
+    told = answer(report("scale-down-fails-job", STOPPED_JOBS), "Job/ml/render-2")
+    (failure,) = told.warnings
+    assert (headline_of(told).state, failure.condition) == ("has failed", "FailureTarget=True")
+
+    def shown(told, **how):
+        return [each.condition for _, each in warnings_not_yet_shown(told, (), **how)]
+
+    for condition in ("FailureTarget=True", "Failed=True"):
+        failed = replace(told, warnings=(replace(failure, condition=condition),))
+        other_cause = replace(failed, findings=(replace(told.findings[0], code=Code.CONTROLLER_PODS_FAILED),))
+        assert shown(failed) == []
+        assert shown(failed, is_whole=True) == shown(other_cause) == [condition]
+    assert shown(replace(told, warnings=(replace(failure, condition="Healthy=False"),))) == ["Healthy=False"]
