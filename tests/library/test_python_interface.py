@@ -181,7 +181,7 @@ def test_library_error_has_the_same_message_as_the_cli(ganger, tmp_path, file, n
         (lambda c: c.whatif(NEW_NODE, span="long"), "span: 'long' must be a duration"),
         (lambda _: library.open(), "give either a file or a store, or context="),
         (lambda _: library.open(INCIDENT, context="prod"), "give either a file or a store, or context="),
-        (lambda _: library.open(INCIDENT, cluster="prod"), "the source is no store"),
+        (lambda _: library.open(INCIDENT, cluster="prod"), "the source is not a store"),
         (lambda _: library.open(kubeconfig="missing.conf"), "missing.conf"),
         (lambda c: (c.close(), c.replay()), "the cluster is closed"),
     ],

@@ -94,9 +94,14 @@ def check_outlook(busy, own, answer):
     waits = can_start(busy, own)
     assert answer.outlook is (Outlook.WAITING if waits else Outlook.STUCK)
     assert (headline_of(answer).state == "cannot start") != waits
-    assert answer.findings[0].summary_with_standing.startswith("it waits") == waits
+    assert bool(answer.findings[0].standing) == waits
     assert len(remedies_of(answer, "waitForJobs")) == waits
     assert not waits or answer.would_help[0].kind == "waitForJobs"
+
+
+def is_wait_among_others(remedy):
+    """Return whether other waiting jobs can come first, or the job's own Pods run in turn."""
+    return remedy.open_ended is True or "run in turn" in remedy.change
 
 
 def promised_pods(own, remedy):
@@ -104,7 +109,7 @@ def promised_pods(own, remedy):
     if "starts some of its Pods" in remedy.change:
         assert not own.job.is_gang
         return 1
-    return 1 if remedy.change.startswith("wait:") and not own.job.is_gang else None
+    return 1 if is_wait_among_others(remedy) and not own.job.is_gang else None
 
 
 def check_queue_position(busy, own, answer):
@@ -121,11 +126,10 @@ def check_queue_position(busy, own, answer):
             assert not sums.can_lose_room(own, [e for e in ahead if e in sums.waiting][:MOST_ENUMERATED])
         is_strict = BusySums(busy).is_gated(own) and own.job.team in busy.strict
         assert (
-            re.findall(r"it is (\d+)\w\w in line", wait.change)
-            == [str(len(ahead) + 1)][: is_strict and len(ahead)]
+            re.findall(r"(\d+)\w\w in line", wait.change) == [str(len(ahead) + 1)][: is_strict and len(ahead)]
         )
         ends = [busy.progress[subject].ends_s for subject in wait.subjects]
-        has_time = not number and ends and all(ends) and "can pass it" not in wait.change
+        has_time = not number and ends and all(ends) and not wait.open_ended
         assert wait.free_by == (rfc3339(max(ends) * SECOND) if has_time else UNSET)
 
 
@@ -139,7 +143,7 @@ def check_blocking_jobs(busy, own, answer):
         if remedy.subjects and not remedy.remains:
             pods = promised_pods(own, remedy)
             assert sums_after(busy, remedy).fits(own, pods)
-            for spared in () if remedy.change.startswith("wait:") else remedy.subjects:
+            for spared in () if is_wait_among_others(remedy) else remedy.subjects:
                 others = set(remedy.subjects) - {spared}
                 is_enough = sums_after(busy, remedy, spared).fits(own, pods)
                 assert not (is_enough and can_start(busy, own, others)), spared
@@ -160,7 +164,7 @@ def check_new_nodes(busy, own, answer):
         model = remedy.subjects[0].removeprefix("Node/")
         assert sums_after(busy, remedy).fits(own, promised_pods(own, remedy))
         assert (f"to rack {busy.nodes[model][RACK]}" in remedy.change) == own.job.needs_rack
-        for number in map(int, re.findall(r"(\d+) to serve the jobs ahead", remedy.change)):
+        for number in map(int, re.findall(r"(\d+) so that the jobs ahead", remedy.change)):
             assert remedy.for_job < number < len(busy.nodes)
             sums = BusySums(busy, (), model, number)
             ahead = [each for each in sums.waiting if is_ahead(busy, each, own) and not sums.is_gated(each)]
@@ -198,7 +202,7 @@ def check_job_list(busy, listed):
     """The list of all jobs does not tell a job to wait that cannot start."""
     assert len(listed) == len(busy.waiting)
     for each in listed:
-        if "waits its turn" in each.findings[0].summary_with_standing:
+        if each.findings[0].standing:
             assert can_start(busy, busy.progress[each.job.subject]), each.job.subject
 
 

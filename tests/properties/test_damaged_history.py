@@ -176,7 +176,7 @@ def fault_of(question, intact, answer, position):
         return None
     if answer.has_failed and not intact.has_failed:
         is_later_moment = any(each >= position or not each for each in question.moments)
-        return None if is_later_moment and "Answers are possible" in answer.text else "it fails"
+        return None if is_later_moment and "ganger can answer" in answer.text else "it fails"
     if not re.search(rf"position {position}\b", answer.text) or "damaged" not in answer.text:
         return "it does not name the event"
     if question.text.startswith(("changes", "disagreements")) and answer.code == 0:
@@ -231,9 +231,7 @@ def test_report_continues_its_jobs_after_the_span_and_saves_nothing_of_them(whol
     assert report["total"]["jobs"] == len(intact)
     assert report["total"]["gpuHours"] <= sum(float(job["gpu_hours"]) for job in intact)
     assert re.search(r"event at position 16, and the states between position 15 ", " ".join(report["notes"]))
-    assert (
-        "Answers are possible up to position 15 " in ganger("--store", str(whole.path), "why", "--at=16").err
-    )
+    assert "ganger can answer up to position 15 " in ganger("--store", str(whole.path), "why", "--at=16").err
 
     flip_bit(whole.path, 16)
     assert jobs_in(whole.path) == intact

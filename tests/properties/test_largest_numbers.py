@@ -167,7 +167,7 @@ def test_a_huge_minimum_gets_its_cause_and_a_tested_remedy(tmp_path, capsys, mon
     memory.apply(node("n"), *group_with_pods("big", 100_000, [1, 1])).wait(1)
     memory.store.close()
     printed = ganger("why", "pg/big", "--store", str(tmp_path / "ganger.db")).out
-    assert "2 of 100000 members exist" in printed
+    assert "100000 Pods, and only 2 exist" in printed
     assert "lower minCount to 2, if it can run with 2 (tested)" in printed
 
 

@@ -30,7 +30,7 @@ def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluste
     after = whatif_submit(others, written)
     assert (before.started, after.starts) == (False, False)
     assert after.findings[0].code == before.findings[0].code
-    # `why` also says if the job waits its turn, but gives no outlook if the scheduler disagrees.
+    # `why` also says if the job only has to wait, but gives no outlook if the scheduler disagrees.
     shorter, longer = (before, after) if before.findings[0].agrees is False else (after, before)
     part, whole = (each.findings[0].summary_with_standing for each in (shorter, longer))
     if not job.is_gang and job.pods > 1 and before.findings[0].stage == "scheduling":
@@ -75,9 +75,9 @@ def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, 
         assert after.findings[0].code == before.findings[0].code
         counted = f"needs {size} nodes with 8 nvidia.com/gpu, and there (is|are) only {nodes}$"
         if gpus == 4:
-            counted = f"room for {size} Pods of 4 nvidia.com/gpu, and its nodes have room for {2 * nodes}"
+            counted = f"{size} Pods with 4 nvidia.com/gpu each, and only {2 * nodes} will fit"
         if kind in ("Job.batch", "CronJob.batch"):
-            counted += f"|of its {size} Pods do(es)? not fit"
+            counted += f"|(next Pod|one more Pod, it) needs (a|1 more) node with {gpus} nvidia.com/gpu free"
         assert re.search(counted, after.cause)
         assert re.search(counted, before.findings[0].summary)
         # For a Job without indexes, `why` tests the next Pod, and `whatif` all Pods.

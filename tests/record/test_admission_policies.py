@@ -52,7 +52,7 @@ def test_older_role_leaves_no_gap_and_the_new_role_records_policies(tmp_path, ca
     with shared_cluster(tmp_path) as real:
         grant_role(real, "older", with_policies=False)
         with recording(real, store, token="reader"):
-            wait_until(lambda: "missing in the role" in real.notes(), "the recorder names the missing rule")
+            wait_until(lambda: "role does not allow" in real.notes(), "the recorder names the missing rule")
             assert "validatingadmissionpolicies" in real.notes()
             run_kubectl(real, "kubectl create priorityclass low --value 1")
             wait_until(lambda: "PriorityClass/low" in logged(), "the recorder goes on")

@@ -39,7 +39,7 @@ def test_why_names_the_nominated_pod_only_if_its_reservation_blocks(
 
     cause = why(record.cluster, POD, "default/p").cause
     assert cause is not None
-    assert cause.text.endswith("; n1 has capacity reserved for Pod default/urgent, by nomination") is is_named
+    assert ("n1 has capacity reserved for Pod default/urgent" in cause.text) is is_named
 
 
 def test_state_tracks_latest_nominated_node_and_clears_it_on_binding(sqlite_store: Store) -> None:

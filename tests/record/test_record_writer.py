@@ -284,7 +284,7 @@ def test_writer_with_other_cluster_or_keep_flag_is_refused_without_takeover(log:
 
 def test_recording_into_a_simulated_log_is_refused(log: EventLog) -> None:
     cluster_of(log).apply([NODE])
-    with pytest.raises(Forbidden, match="is a simulated one"):
+    with pytest.raises(Forbidden, match="is a simulated cluster"):
         writer_of(log)
 
 

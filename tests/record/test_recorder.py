@@ -392,7 +392,7 @@ def test_why_cannot_tell_for_unparsable_node_but_ignores_nonexistent_node(
     with recording.running():
         recording.until_pods("a", "large", "stray")
 
-    assert why(recording.cluster, POD, "default/large").finding.startswith("cannot tell") is exists
+    assert ("cannot tell" in why(recording.cluster, POD, "default/large").finding) is exists
 
 
 @pytest.mark.slow

@@ -106,7 +106,7 @@ def test_on_postgresql_recorder_delays_writes_until_its_clock_is_correct(
     with Machine().running(postgres_url, write_kubeconfig(tmp_path, server.url)) as machine:
         machine.off = 2 * HOUR
         server.put(POD, pod("during"))
-        wait_for(lambda: "waits for the store" in caplog.text)
+        wait_for(lambda: "waiting for the store" in caplog.text)
         machine.off = 0
         machine.records(server, "after")
         assert "default/during" in machine.cluster.state.pods

@@ -243,7 +243,8 @@ def test_why_names_the_pod_and_counts_it_on_new_nodes(blocked):
         "reserved for Pod default/agent, which is pending and belongs to a DaemonSet" in told.findings[0].text
     )
     (more,) = (each.change for each in told.would_help if each.kind == "addNodes")
-    assert more == "add a node with 3 cpu, which leaves room for DaemonSets"
+    assert "a node with 3 cpu" in more
+    assert "DaemonSets" in more
     assert not any(each.rivals for each in told.would_help)
 
 

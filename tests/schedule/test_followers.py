@@ -32,7 +32,7 @@ from tests.schedule.test_gang_terms import DELETED, Gang
 from tests.schedule.test_rules import pod, stored_cluster
 
 NODES = "a1 a2 b1 b2 b3 c1 c2 c3".split()
-RACKS_TOO_SMALL = "it needs 4 nodes with 1 nvidia.com/gpu in one rack; the best rack, b, has 3"
+RACKS_TOO_SMALL = "it needs 4 nodes with 1 nvidia.com/gpu in one rack, and the best rack, b, has only 3"
 SET = "LeaderWorkerSet/default/serve"
 each_operator = pytest.mark.parametrize("make", [job_of_set, group_of_set])
 
@@ -148,7 +148,7 @@ def test_why_reports_circular_wait_and_suggests_gpu_policy_for_lone_leader(sqlit
     assert world.bind(unit.leader) == [None]
     told = why(stored_cluster(world, sqlite_store), kind_named("podgroup"), "default/serve-0")
     assert told.findings[0].code == "controller.circle"
-    assert b"use --policy gpu: it binds the first Pods" in msgspec.json.encode(told)
+    assert b"use --policy gpu, which binds the first Pods" in msgspec.json.encode(told)
 
 
 def _why_of_set(world, store):

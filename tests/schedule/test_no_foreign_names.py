@@ -95,8 +95,8 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
     headline = answer.findings[0]
     assert headline.code == f"scheduling.{name.split()[0]}"
     # An Event counts today's room, as the field `cause` does.
-    endless = "; Pod zzteam/zzpod is in the way, and does not end (restartPolicy: Always)"
-    assert cause.startswith((headline.summary.removesuffix(endless), answer.cause.clauses[0]))
+    summary = headline.summary.replace("Pod zzteam/zzpod", "a Pod in another namespace")
+    assert cause.startswith((summary, answer.cause.clauses[0]))
     conditions = cluster.state.pods["default/g-0"].condition, cluster.state.groups["default/g"].condition
     assert "zz" not in f"{cause} {conditions}"
     assert "zz" in headline.text or "in another" not in cause  # an administrator reads the names
@@ -118,7 +118,7 @@ def test_events_and_pods_on_real_server_name_nothing_of_other_namespaces(tmp_pat
             return cluster.client.get("/api/v1/namespaces/default/events").json()["items"]
 
         def explained():
-            causes = {"big": "n1 has only 1 nvidia.com/gpu free", "web": "other namespace"}
+            causes = {"big": "no eligible node has more than 1", "web": "other namespace"}
             messages = [(each["involvedObject"]["name"], each["message"]) for each in events()]
             return {name for name, message in messages if name in causes and causes[name] in message}
 

@@ -108,7 +108,7 @@ def test_room_is_left_for_a_daemon_set_while_its_scheduler_is_paused_in_a_rollou
             answer = capsys.readouterr().out
             assert all(name in answer and name in live_answer for name in agents)
             assert "add 2 nodes with 98 cpu" in answer
-            assert "can take the room first" not in answer
+            assert "can take the free capacity first" not in answer
             cluster.create(*gang("fitting", 90))
             assert nodes_after_decision(cluster, "fitting") == {"n0", "n1"}
         wait_for_agents(cluster, cpu=6, bound=True)

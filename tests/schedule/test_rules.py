@@ -334,7 +334,7 @@ def test_why_reports_binding_resource_and_minimum_findings_from_the_log(sqlite_s
     assert codes_of(cluster, "podgroup", "g") == ["binding.failed", "binding.short"]
     assert codes_of(cluster, "podgroup", "big")[0] == "scheduling.resources"
     assert why(cluster, kind_named("podgroup"), "default/big").attempt is not None
-    assert "no message of" not in render_why(why(cluster, kind_named("podgroup"), "default/big")).plain
+    assert "no message from" not in render_why(why(cluster, kind_named("podgroup"), "default/big")).plain
     assert codes_of(cluster, "pod", "odd-0") == ["scheduling.minimum"]
     assert codes_of(cluster, "pod", "theirs")[0].startswith("scheduling.")
 
@@ -409,7 +409,7 @@ def test_scheduler_log_replays_also_when_redacted_and_rejects_apply(sqlite_store
     for log in (cluster.log, Cluster.open(sqlite_store, "shared", clock=cluster.clock).log):
         result = replay(StoredLog(log))
         assert (result.same, result.attempts) == (True, 2)
-    with pytest.raises(Forbidden, match="that `ganger schedule` runs"):
+    with pytest.raises(Forbidden, match="that `ganger schedule` schedules"):
         cluster.apply([build.node("more")])
 
 

@@ -72,7 +72,7 @@ def test_new_leader_resumes_watches_without_relist_and_catches_up_first(
     with cluster.ganger(store) as leader:
         wait_until_bound(cluster, "first")
         with cluster.ganger(store) as standby:
-            wait_until(lambda: "this replica waits" in cluster.notes(), "there is a standby")
+            wait_until(lambda: "this replica is waiting" in cluster.notes(), "there is a standby")
             with paused(standby):
                 leader.terminate()
                 leader.wait(PATIENCE_S)

@@ -169,9 +169,9 @@ def altered(old: bytes, new: bytes) -> Callable[[bytes], bytes]:
 @pytest.mark.parametrize(
     ("change", "text"),
     [
-        pytest.param(lambda _: b"", "this is not a backup of ganger", id="empty"),
-        pytest.param(lambda _: bytes(100), "this is not a backup of ganger", id="zeros"),
-        pytest.param(lambda _: b"kind: Pod\n", "this is not a backup of ganger", id="manifest"),
+        pytest.param(lambda _: b"", "this is not a ganger backup", id="empty"),
+        pytest.param(lambda _: bytes(100), "this is not a ganger backup", id="zeros"),
+        pytest.param(lambda _: b"kind: Pod\n", "this is not a ganger backup", id="manifest"),
         pytest.param(
             lambda backup: b"".join(backup.splitlines(True)[2:]),
             "the log of one cluster, not a backup",

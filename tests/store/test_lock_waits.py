@@ -54,7 +54,7 @@ def test_an_upgrade_behind_pg_dump_names_it_and_waits_without_locks(
                 "SELECT pid FROM pg_stat_activity WHERE application_name = 'pg_dump'"
             ).fetchone()
             upgrade = pool.submit(upgrade_store, postgres_url)
-            wait_for(lambda: f"waits for a lock of pg_dump (PostgreSQL process {pid}, role" in caplog.text)
+            wait_for(lambda: f"lock held by pg_dump (PostgreSQL process {pid}, role" in caplog.text)
             other.execute("BEGIN; LOCK streams, events IN ROW EXCLUSIVE MODE NOWAIT; COMMIT")
             with pytest.raises(StoreLocked, match="the store was not upgraded"):
                 upgrade_store(postgres_url, timeout_s=0)

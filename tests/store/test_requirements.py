@@ -102,7 +102,7 @@ def test_an_append_notices_a_requirement_that_is_committed_during_its_transactio
                 add_requirements(other, [Requirement(Release(99, 0, 0), "a novelty")])
             log.append_all([EventBatch(drafts=drafts(count), at=1)])
 
-    with pytest.raises(StoreUpgraded, match=r"needs ganger 99\.0\.0 or newer, since it has a novelty"):
+    with pytest.raises(StoreUpgraded, match=r"needs ganger 99\.0\.0 or newer, because it has a novelty"):
         append()
     with postgres_store.engine.begin() as connection:
         assert connection.exec_driver_sql("SELECT count(*) FROM events").scalar() == 0

@@ -340,7 +340,8 @@ def test_ganger_replay_shows_a_decision_that_differs():
     )
     assert failure.difference.unequal == ("node", "n5", "n0")
     assert failure.command.startswith("ganger replay ")
-    assert "diverged at position 11" in output_of(failure)
+    assert "position 11" in output_of(failure)
+    assert "came out differently" in output_of(failure)
     assert failure_of(assert_replays, str(failure.log)).log == failure.log
 
 

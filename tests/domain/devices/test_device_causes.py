@@ -27,7 +27,7 @@ ONE = pool(gpus(1))
 
 CASES: dict[str, list[Manifest]] = {
     "ResourceClaim x does not exist in namespace default": [],
-    "x (request r0) needs DeviceClass tpu, which does not exist": [
+    "DeviceClass tpu does not exist; ResourceClaim x (request r0)": [
         claim("x", request(deviceClassName="tpu"))
     ],
     "needs 1 device of DeviceClass gpu, and n1 has no matching device": [claim("x")],

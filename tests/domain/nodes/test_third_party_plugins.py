@@ -342,14 +342,15 @@ def test_installed_plugin_package_works_in_why_config_and_replay(project: Projec
     details = project.ganger("why podgroup/job --level 2", code=1).stdout
     assert "0/2 nodes are available: 2 node(s) were reserved for another team." in details
     assert "- name: TeamNodes" in project.ganger("config").stdout
-    assert "1 attempt decided again" in project.ganger("replay").stdout
+    assert "repeated 1 scheduling decision" in project.ganger("replay").stdout
 
 
 @pytest.mark.slow
 def test_get_and_why_read_a_log_without_its_plugin_installed(project: Project) -> None:
     assert "job-0" in project.ganger("get pods", installed=False).stdout
     told = project.ganger("why podgroup/job", installed=False, code=1).stdout
-    assert "node(s) were reserved for another team on all 2 nodes" in " ".join(told.split())
+    assert "plugin TeamNodes rejects all 2 nodes" in " ".join(told.split())
+    assert "were reserved for another team" in " ".join(told.split())
     assert "Would help   not known: the configuration enables plugin TeamNodes" in told
 
 

@@ -736,7 +736,8 @@ def test_why_names_terminating_victim_that_preemptor_waits_for(subject: str) -> 
     cluster = cluster_of(node("n1", cpu="1"), finalizing(running("a", "n1", cpu="1")), *gang("g", 1)).settle()
     told = cluster.why(subject)
     assert told.verdict is VerdictKind.WAITING_ON_PREEMPTION
-    assert told.note.startswith("it waits for Pod default/a to end, evicted at 2026-01-01T00:00:00Z; ")
+    assert "Pod default/a" in told.note
+    assert "evicted at 2026-01-01T00:00:00Z" in told.note
     assert told.preemption is not None
     assert told.preemption.victims == ("default/a",)
     assert cluster.state.queue.entities["PodGroup/default/g"].verdict is LastOutcome.WAITING

@@ -29,7 +29,7 @@ P = user("p", "x")
 
 CASES: dict[str, list[Manifest]] = {
     "x does not exist in namespace default": [P],
-    "x is not bound: its StorageClass fast does not exist": [claim("x", "fast"), P],
+    "StorageClass fast does not exist; PersistentVolumeClaim x": [claim("x", "fast"), P],
     "its volume v does not exist": [claim("x", volumeName="v"), P],
     "its volume v is too small": [claim("x", volumeName="v"), volume("v", size=1), P],
     "broken.io (StorageClass s) has created no volume": [
@@ -41,14 +41,14 @@ CASES: dict[str, list[Manifest]] = {
         *disk("x", "a"),
         *gang("x", "x", gpu=4),
     ],
-    "is on node a1, where there is room for only 1 such Pod": [*disk("x", "a1"), *gang("x", "x", gpu=2)],
+    "is on node a1, where only 1 such Pod fits": [*disk("x", "a1"), *gang("x", "x", gpu=2)],
     "is in zone c, and the cluster has no such node": [
         with_metadata(volume("v"), labels={ZONE: "c"}),
         claim("x"),
         P,
     ],
     "is in zone c, but c1 is cordoned": [host("c1", unschedulable=True), *disk("x", "c"), P],
-    "no node reaches all its volumes": [*disk("x", "a"), *disk("y", "b"), user("p", "x", "y")],
+    "no node can reach all its volumes": [*disk("x", "a"), *disk("y", "b"), user("p", "x", "y")],
     "can get a volume of StorageClass s only in zones c, d": [
         storage_class("s", zones="cd"),
         claim("x", "s"),
@@ -59,7 +59,7 @@ CASES: dict[str, list[Manifest]] = {
         with_metadata(claim("x", "s"), annotations={SELECTED_NODE: "gone"}),
         P,
     ],
-    "no volume matches (v has another volumeMode)": [
+    "no volume matches; volume v has another volumeMode": [
         local_class(),
         volume("v", "local", volumeMode="Block"),
         claim("x", "local"),
@@ -77,7 +77,7 @@ CASES: dict[str, list[Manifest]] = {
         claim("x", "s"),
         *gang("x", "x", cpu="5"),
     ],
-    "requests 10 GiB, but StorageClass s has room for 5 GiB on a1": [
+    "requests 10 GiB, but StorageClass s can provide only 5 GiB on a1": [
         storage_class("s"),
         storage("CSIDriver", DRIVER, spec={"storageCapacity": True}),
         storage(
@@ -101,14 +101,14 @@ CASES: dict[str, list[Manifest]] = {
         pod("old", node="b1", volumes=ISCSI),
         pod("p", gpu=4, volumes=ISCSI),
     ],
-    f"a1 can attach 1 volume of {DRIVER} and has 1, it needs 1 more": [
+    f"a1 can attach 1 volume of {DRIVER} and has 1, but it needs 1 more": [
         limit("a1", 1),
         *disk("x", "a"),
         *disk("y"),
         user("old", "y", node="a1"),
         P,
     ],
-    f"needs the CSI driver {DRIVER}, which a1 lacks": [
+    f"needs the CSI driver {DRIVER}, which a1 does not have": [
         storage("CSIDriver", DRIVER, spec={"preventPodSchedulingIfMissing": True}),
         *disk("x"),
         P,

@@ -56,15 +56,15 @@ def test_unknown_resource_type_raises_not_found() -> None:
             "Deployment",
             'no matches for kind "Deployment" in version "apps/v1" (known kinds are ',
         ),
-        ("v2", "Pod", 'no matches for kind "Pod" in version "v2" (it is taken in v1)'),
+        ("v2", "Pod", 'no matches for kind "Pod" in version "v2" (it is accepted in v1)'),
         (
             "scheduling.k8s.io/v2",
             "PodGroup",
-            'no matches for kind "PodGroup" in version "scheduling.k8s.io/v2" (it is taken in ',
+            'no matches for kind "PodGroup" in version "scheduling.k8s.io/v2" (it is accepted in ',
         ),
-        ("v1", None, "kind: Required value: an object says its apiVersion and kind"),
-        (None, "Pod", "apiVersion: Required value: an object says its apiVersion and kind"),
-        (1, "Pod", "apiVersion: Required value: an object says its apiVersion and kind"),
+        ("v1", None, "kind: Required value: every object must have an apiVersion and a kind"),
+        (None, "Pod", "apiVersion: Required value: every object must have an apiVersion and a kind"),
+        (1, "Pod", "apiVersion: Required value: every object must have an apiVersion and a kind"),
     ],
 )
 def test_unknown_or_missing_kind_or_version_raises_bad_request(

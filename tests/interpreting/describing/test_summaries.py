@@ -131,7 +131,7 @@ CASES = [
     pytest.param(
         ev.PodAssumed(pod="default/a", uid="u", node="n1"),
         POD,
-        "has room on n1, and is not bound yet",
+        "has a place on n1, but is not bound yet",
         id="PodAssumed",
     ),
     pytest.param(
@@ -220,7 +220,7 @@ CASES = [
     pytest.param(
         ev.NotWatched(cause="stopped", kinds=("nodes", "pods"), since=0),
         POD,
-        "pods, nodes have not been watched since 1970-01-01T00:00:00Z: the recorder did not run",
+        "pods, nodes have not been watched since 1970-01-01T00:00:00Z because the recorder did not run",
         id="NotWatched",
     ),
     *(

@@ -49,7 +49,7 @@ def summaries(cluster, job):
 def test_crashed_gang_keeps_its_nodes_and_restarts_after_job_backoff(cluster):
     crash(cluster, cluster.train)
     end = rfc3339(cluster.objects.now + 160 * SECOND)
-    assert f"its nodes are kept until {end}, by when the Job controller replaces its Pods" in summaries(
+    assert f"its nodes are reserved until {end}, by when the Job controller replaces its Pods" in summaries(
         cluster, cluster.train
     )
     assert decode_state(encode_state(cluster.world.state)).gpu.jobs == cluster.world.state.gpu.jobs
@@ -466,7 +466,7 @@ def test_why_names_lost_pods_of_gang_and_advises_waiting_for_job_backoff(cluster
     delete_pods(cluster, cluster.train)
     told = answer(cluster, cluster.train)
     assert "it has lost 5 Pods since" in told.findings[0].text
-    assert "there is room on the nodes for its 5 Pods" in [each.summary for each in told.findings]
+    assert "its 5 Pods would fit on the nodes" in [each.summary for each in told.findings]
     assert [each.change for each in told.would_help] == ["wait for the backoff of the Job controller"]
 
 
@@ -475,7 +475,7 @@ def test_why_finds_remedy_while_another_gang_keeps_nodes_without_pods(cluster):
     huge = cluster.submit("green/huge", 7)
     delete_pods(cluster, cluster.train)
     assert any(each.then_waits for each in answer(cluster, huge).would_help)
-    assert "a fault of ganger" not in repr(answer(cluster, huge))
+    assert not answer(cluster, huge).would_help_failures
 
 
 def test_why_advises_gang_to_wait_for_its_own_terminating_pod(cluster_of):  # noqa: F811
@@ -487,8 +487,8 @@ def test_why_advises_gang_to_wait_for_its_own_terminating_pod(cluster_of):  # no
     cluster.jobs.fail([other])
     cluster.run(MINUTE)
     told = answer(cluster, train)
-    assert told.would_help[0].change == "wait until its own terminating Pods have ended"
-    assert told.findings[0].summary == "it needs 2 nodes with 8 nvidia.com/gpu free, 1 has that"
+    assert told.would_help[0].change == "wait until its own terminating Pods are gone"
+    assert told.findings[0].summary == "it needs 2 nodes with 8 nvidia.com/gpu free, and only 1 is available"
 
 
 def test_a_hold_waits_for_the_kept_capacity_of_a_lower_priority_and_why_says_so(cluster_of):  # noqa: F811
@@ -499,8 +499,8 @@ def test_a_hold_waits_for_the_kept_capacity_of_a_lower_priority_and_why_says_so(
     cluster.run(HOUR - 10 * SECOND)
     crash(cluster, low)
     cluster.run(15 * SECOND)
-    clauses = str([each.clauses for each in findings(cluster, large)])
-    assert "would not fit" not in clauses
-    assert "it needs capacity that is kept for the Pods that another job expects" in clauses
+    [no_hold] = (each for each in findings(cluster, large) if each.code == "scheduling.holdsLater")
+    assert "reserved for another job's next Pods" in str(no_hold.summary)
+    assert "will not fit" not in str(no_hold.facts)
     cluster.run(5 * MINUTE)
     assert list(cluster.world.state.gpu.holds) == [f"PodGroup/{large.key}"]

@@ -236,7 +236,7 @@ def test_kubeconfig_ca_and_token_files_work_with_crlf_bom_and_utf16(
 
 
 def test_an_authority_without_a_certificate_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
-    with pytest.raises(BadKubeconfig, match="no certificate in PEM"):
+    with pytest.raises(BadKubeconfig, match="not a certificate in PEM"):
         _sent_authorizations(
             tmp_path, server, {}, **{"certificate-authority-data": b64encode("# ő".encode()).decode()}
         )

@@ -170,9 +170,9 @@ def test_why_shows_scheduler_message_to_user_with_only_namespace_rights(account,
         code, out, err = ganger("why", *words, "--kubeconfig", kubeconfig)
         _, rights = err.splitlines()
         assert code == 1
-        assert "default-scheduler says: 2 Insufficient nvidia.com/gpu" in out
+        assert "default-scheduler with the reason '2 Insufficient nvidia.com/gpu" in " ".join(out.split())
         assert rights.startswith("missing rights: only namespace asks could be read, and no Nodes.")
-    assert "nothing in namespace other" in ganger.error("why", "-n", "other", "--kubeconfig", kubeconfig)
+    assert "anything in namespace other" in ganger.error("why", "-n", "other", "--kubeconfig", kubeconfig)
 
 
 @needs_assets
@@ -184,7 +184,7 @@ def test_ui_with_only_namespace_rights_shows_pods_and_a_rights_warning(
     assert f"/namespaces/{verbs[-1]}/pods/train" in page
     assert page.count("missing rights") == 1
     assert "--server" in rights
-    assert ["stays at this moment" in each for each in others] == ([] if "watch" in verbs else [True])
+    assert ["will not be updated" in each for each in others] == ([] if "watch" in verbs else [True])
 
 
 @needs_assets
@@ -193,4 +193,4 @@ def test_shipped_cli_cluster_role_is_enough_for_ui(account, tmp_path: Path) -> N
     page, notes = _page_and_notes(tmp_path, account("cli", rules, everywhere=True))
     assert notes == []
     assert "/namespaces/cli/pods/train" in page
-    assert "Not all was read" not in page
+    assert "Some objects were not read" not in page

@@ -143,7 +143,7 @@ def test_forbidden_volume_and_device_kinds_are_reported_in_one_warning(
 def test_a_user_without_any_right_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
     server.forbid(*(kind.plural for kind in (*KINDS, *BUILT_IN)), "events")
     opened = open_live_cluster_source(kubeconfig=write_kubeconfig(tmp_path, server.url))
-    with pytest.raises(RequestRefused, match="lets this user read nothing"), opened:
+    with pytest.raises(RequestRefused, match="does not let this user read anything"), opened:
         pass
 
 

@@ -127,7 +127,9 @@ def test_client_certificate_is_presented_for_mutual_tls(authority: trustme.CA, t
     ("user", "text"),
     [
         pytest.param({"client-certificate-data": "eA==", "client-key-data": "eA=="}, "not in PEM", id="PEM"),
-        pytest.param({"client-certificate-data": "x", "client-key-data": "x"}, "no base64", id="base64"),
+        pytest.param(
+            {"client-certificate-data": "x", "client-key-data": "x"}, "not valid base64", id="base64"
+        ),
     ],
 )
 def test_malformed_client_certificate_raises_bad_kubeconfig(

@@ -337,7 +337,7 @@ def test_pod_with_audit_event_in_annotation_is_not_detected_as_audit_log() -> No
 
 
 def test_a_log_of_two_clusters_is_refused() -> None:
-    with pytest.raises(BadRequest, match=r"^log is of 2 clusters: serve, train\."):
+    with pytest.raises(BadRequest, match=r"^log covers 2 clusters: serve, train\."):
         read(_log_entry(TWO[0]), _log_entry(TWO[1], "serve"))
 
 

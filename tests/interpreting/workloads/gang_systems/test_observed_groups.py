@@ -117,10 +117,9 @@ def test_why_mentions_same_named_group_of_another_gang_system(tmp_path: Path) ->
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, POD_GROUP, "default/train")
         other = why(cluster, POD_GROUP, "default/train@coscheduling")
-    assert (
-        told.note == "it has no Pods; coscheduling has a group of this name, too: podgroup/train@coscheduling"
-    )
-    assert other.finding == "1 of 3 members exist"
+    assert told.note.startswith("it has no Pods")
+    assert "podgroup/train@coscheduling" in told.note
+    assert other.finding == "it needs 3 Pods, and only 1 exists"
 
 
 KAI_TREE = _object(

@@ -205,7 +205,7 @@ def test_why_gives_same_finding_codes_for_redacted_and_original_log(tmp_path, pa
     ("name", "words"),
     [
         ("kueue-elastic-scale-up", "it needs 4 more nvidia.com/gpu"),
-        ("kueue-admission-gated", "admission-gated-by: "),
+        ("kueue-admission-gated", "admission-gated-by="),
         ("kai-queue-in-other-shard", "node-pool="),
     ],
 )
