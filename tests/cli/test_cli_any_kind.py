@@ -99,11 +99,11 @@ def test_why_shows_a_jobs_warning_event_only_if_its_pods_are_not_running(ganger,
 @pytest.mark.parametrize(
     ("fields", "code", "text"),
     [
-        pytest.param({}, 1, "has no status and no Pod", id="no status"),
+        pytest.param({}, 1, "no controller has given it a status or a Pod", id="no status"),
         pytest.param({"spec": {"suspend": True}}, 1, "kubectl patch sweep.lab.example.com", id="suspended"),
         pytest.param({"status": {"phase": "Succeeded"}}, 0, "has succeeded", id="succeeded"),
         pytest.param({"status": {"state": "FAILED", "message": MESSAGE}}, 1, MESSAGE, id="failed"),
-        pytest.param({"status": {"state": {"x": 1}}}, 1, "does not tell ganger", id="unknown shape"),
+        pytest.param({"status": {"state": {"x": 1}}}, 1, "cannot tell from its status", id="unknown shape"),
         pytest.param({"status": {"conditions": 3}}, 1, "status.conditions: Invalid value", id="wrong type"),
     ],
 )
@@ -119,7 +119,7 @@ def test_why_explains_a_custom_job_without_pods_from_its_spec_and_status(
 def test_running_custom_job_with_only_succeeded_pods_is_undetermined(ganger, folder) -> None:
     sweep = custom("Sweep", status={"phase": "Running"})
     told = why(ganger, folder, "sweep/train", sweep, pod("first", sweep, "Succeeded"))
-    assert (told.code, "does not tell ganger" in " ".join(told.out.split())) == (1, True), told.out
+    assert (told.code, "cannot tell from its status" in " ".join(told.out.split())) == (1, True), told.out
 
 
 def test_redacted_custom_job_with_a_running_pod_is_not_listed_as_waiting(ganger, folder) -> None:
@@ -155,7 +155,7 @@ def test_custom_kind_with_replicas_counts_as_a_job_unless_a_template(ganger, fol
     file = save(folder / "cluster.json", NODE, stream, job := jobs.batch_job("other"), pod("a", job))
     told = ganger("why", "-n", "team", "-f", file)
     assert (told.code, "streamcluster/train" in told.out) == (code, bool(code))
-    assert code or "ganger looked at Pods, Jobs. It did not look at jobs of other kinds" in told.out
+    assert code or "ganger looked at Pods, Jobs. For a job of another kind" in told.out
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_why_reports_a_pending_argo_workflow_step_only_if_it_is_blocked(
     flow = custom("Workflow", api="argoproj.io/v1alpha1", status=status)
     told = why(ganger, folder, "wf/train", flow, pod("first", flow, phase))
     assert (told.code, text in told.out) == (code, True), told.out
-    assert "time alone" not in told.out
+    assert "waiting may be enough" not in told.out
 
 
 @pytest.mark.parametrize(
@@ -251,7 +251,7 @@ def test_why_gives_the_same_output_from_a_dump_as_from_the_api_server(ganger: Ga
         printed = ganger("dump", *access).out
     saved = ganger("why", "sweep/train", "-n", "team", "--level", "2", "-f", str(file))
     assert (saved.code, saved.out) == (live.code, live.out)
-    assert saved.err.partition("; rules of")[2] == live.err.partition("; rules of")[2] != ""
+    assert saved.err.partition("the rules of")[2] == live.err.partition("the rules of")[2] != ""
     assert "`list` on resourcequotas" in saved.err
     assert json.loads(printed)["items"] == json.loads(file.read_text())["items"]
     assert json.loads(printed)["kind"] == "List"

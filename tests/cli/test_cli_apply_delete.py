@@ -209,7 +209,7 @@ def test_deleted_pod_group_with_running_pods_remains_with_a_note(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
     assert ganger("delete", "pg", "trainer") == (
-        0, 'podgroup "trainer" deleted\n', 'podgroup "trainer" stays until its Pods have ended\n',
+        0, 'podgroup "trainer" deleted\n', 'podgroup "trainer" stays until its Pods have finished\n',
     )  # fmt: skip
     assert "podgroup/trainer" in ganger.out("get", "pg", "-o", "name")
 

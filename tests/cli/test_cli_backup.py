@@ -135,7 +135,7 @@ def test_backup_and_restore_reject_bad_paths_and_leave_the_store_intact(
 @pytest.mark.parametrize(
     ("name", "text"),
     [
-        pytest.param("ganger.db", "ganger.db: this is not a backup of ganger", id="a copy of the file"),
+        pytest.param("ganger.db", "ganger.db: this is not a ganger backup", id="a copy of the file"),
         pytest.param("log", "log: this is the log of one cluster, not a backup", id="a log"),
     ],
 )

@@ -103,7 +103,7 @@ def system_class(uid: str) -> Manifest:
         pytest.param(
             [node("n1"), system_class("a")],
             [pod("a"), system_class("b")],
-            "a.yaml and b.yaml are of different clusters: give files of one",
+            "a.yaml and b.yaml come from different clusters: give files of one cluster",
             id="different uids",
         ),
         pytest.param(

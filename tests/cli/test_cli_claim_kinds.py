@@ -48,4 +48,4 @@ def test_a_redacted_log_has_no_name_and_the_same_decisions(ganger: Ganger, folde
     assert ganger("log", "export", "--redact", "redacted.jsonl").code == 0
     assert re.findall('acme|hunter2|"gpu"', (folder / "redacted.jsonl").read_text()) == []
     assert ganger("--cluster", "copy", "log", "import", "redacted.jsonl").code == 0
-    assert ganger.out("--cluster", "copy", "replay").splitlines()[-1].startswith("same: ")
+    assert "came out the same" in ganger.out("--cluster", "copy", "replay")

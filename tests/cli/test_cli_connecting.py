@@ -192,7 +192,7 @@ def test_a_token_without_tls_to_another_machine_is_warned_of(
         monkeypatch.setenv("GANGER_CA_FILE", "ca.crt")
         monkeypatch.setenv("GANGER_TOKEN", token)
         result = ganger("get", "nodes", "-o", "name", "--server", url.format(port=server.port))
-    assert (result.out, result.err.count("Warning: GANGER_TOKEN goes to")) == ("node/n1\n", warns)
+    assert (result.out, result.err.count("Warning: GANGER_TOKEN is sent to")) == ("node/n1\n", warns)
     assert "SECRET" not in result.err
     assert server.requests[0].headers.get("authorization") == (f"Bearer {token}" if token else None)
 

@@ -151,7 +151,7 @@ def test_history_goes_on_without_a_damaged_event_and_marks_it(cluster, store, ga
     replace_line(store, 3, b"{}")
     result = ganger("history", "pod/gone1")
     assert (result.code, "PodDeleted" in result.out) == (0, True)
-    assert "lacks the damaged event at position 3" in result.err
+    assert "leaves out the damaged event at position 3" in result.err
     assert cluster.log.read_damage_mark().first_position == 3
 
 
@@ -208,7 +208,7 @@ def test_why_answers_without_a_damaged_event_of_the_history_and_says_so(cluster,
     replace_line(store, 13, b"{}")
     answer = json.loads(ganger("why", "pod/huge", "-o", "json").out)
     assert answer["findings"] == intact["findings"]
-    assert "lacks the damaged event at position 13" in answer["notWatched"][0]
+    assert "leaves out the damaged event at position 13" in answer["notWatched"][0]
 
 
 @on_sqlite
@@ -244,7 +244,7 @@ def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ga
 
     note = ganger("db", "backup", "--salvage", "saved").err
     assert loss in note
-    assert "The damaged store keeps" in note
+    assert "only in the damaged store" in note
     assert json.loads(first_line_of(Path("saved")))["oldestRelease"] != "0.5.0"
     assert "restored 2 clusters" in ganger.out("--store", "new.db", "db", "restore", "saved")
     assert event_rows(store) == evidence
@@ -290,7 +290,7 @@ def test_salvage_survives_a_damaged_carried_event_once_its_object_is_gone(cluste
         cluster.apply([node(f"n{number}")])
     objects = ganger.out("get", "nodes", "-o", "json")
     replace_line(store, 9, b"{}")  # the manifest of n0
-    assert "has its present state" in ganger("db", "backup", "--salvage", "saved").err
+    assert "contains its present state" in ganger("db", "backup", "--salvage", "saved").err
 
     replace_line(store, 10, cluster.log.get(10).line.replace(b"n1", b"nx"))
     failure = ganger("db", "backup", "--salvage", "saved")  # must not replace the file
@@ -318,7 +318,7 @@ def test_damaged_attempt_of_a_waiting_pod_blocks_neither_why_nor_salvage_nor_pru
     assert cluster.log.get(14).type == "GroupAttempted"
     replace_line(store, 14, b"{}")
     assert causes() == intact
-    assert "has its present state" in ganger("db", "backup", "--salvage", "saved").err
+    assert "contains its present state" in ganger("db", "backup", "--salvage", "saved").err
     assert "removes damage" in ganger("log", "prune", "--before", "16").err
     assert causes() == intact
     assert ganger("log", "verify", "-", stdin=ganger.out("log", "export")).code == 0

@@ -75,7 +75,7 @@ def test_why_names_the_deadlock_and_its_cure(why, name, job, without):
 
 
 def test_the_pod_of_another_job_may_be_ended(why):
-    assert "end the Pod that uses" in why(saved(DISK, ["speech-master-0"]), "pod/speech-worker-0")
+    assert "stop the Pod that uses" in why(saved(DISK, ["speech-master-0"]), "pod/speech-worker-0")
 
 
 def test_a_terminating_member_is_awaited(why):

@@ -174,7 +174,7 @@ def test_disagreement_on_invalid_objects_notes_that_it_has_no_manifests(
     ganger: Ganger, record: Advising
 ) -> None:
     record.see(refused(pod("a", tolerations=[{"key": "not a key", "operator": "Exists"}])))
-    assert "no manifests: ganger does not admit the objects" in ganger("disagreements").out
+    assert "none, because ganger rejects the objects" in ganger("disagreements").out
 
 
 def test_newlines_in_a_scheduler_message_cannot_inject_yaml(ganger: Ganger, record: Advising) -> None:
@@ -192,7 +192,7 @@ def test_a_redacted_log_has_the_advice_and_no_name(ganger: Ganger, record: Advis
     record.see(after_us=10**7)
     assert ganger("log", "export", "--redact", "redacted.jsonl").code == 0
     assert re.findall(r"secret|trainer|large|\bn[123]\b", (folder / "redacted.jsonl").read_text()) == []
-    assert "5 attempts decided again" in ganger.out("replay", "redacted.jsonl")
+    assert "repeated 5 scheduling decisions" in ganger.out("replay", "redacted.jsonl")
 
 
 @pytest.mark.usefixtures("memory_cluster")
@@ -205,7 +205,7 @@ def test_a_log_can_be_pruned_between_a_refusal_and_its_advice(ganger: Ganger, re
     record.see(refused(pod("b")))
     assert ganger("log", "prune", "--before", str(advice.snapshot + 2)).code == 0
     assert [each["entity"] for each in _listed(ganger)["items"]] == ["Pod/default/b", "Pod/default/a"]
-    assert "1 attempt decided again" in ganger.out("replay")
+    assert "repeated 1 scheduling decision," in ganger.out("replay")
 
 
 @pytest.mark.parametrize(

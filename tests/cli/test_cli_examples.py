@@ -118,9 +118,9 @@ def test_readme_commands_print_the_cause_of_each_incident(name: str, ganger: Gan
 @pytest.mark.usefixtures("copied")
 @pytest.mark.parametrize("name", INCIDENTS)
 def test_the_log_replays_to_the_same_decisions(name: str, ganger: Ganger) -> None:
-    counted, same = ganger.out("replay", f"incidents/{name}.jsonl").splitlines()
-    assert same.startswith("same: ")
-    assert "0 attempts" not in counted
+    result = ganger.out("replay", f"incidents/{name}.jsonl").splitlines()[0]
+    assert result.startswith("ganger repeated ")
+    assert "came out the same" in result
 
 
 @pytest.mark.usefixtures("copied")

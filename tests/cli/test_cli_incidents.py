@@ -49,7 +49,7 @@ def test_exported_log_window_gives_same_answers_and_rejects_earlier_times(
         assert ganger(*window, *question) == ganger(*question)
     assert ganger(*window, "why", "pod", "never").err.endswith(
         "not in the log, which begins after position 3; the log was cut at 2026-01-01T00:00:00Z,"
-        " and lacks the objects that were deleted before\n"
+        " and omits the objects that were deleted earlier\n"
     )
     assert ganger.error(*window, "get", "pods", "--at", "2") == (
         "error: position 2 is not in the log, which begins after position 3"
@@ -71,16 +71,16 @@ def test_redacted_exports_hide_names_and_share_pseudonyms_by_key(
             assert name not in text
     assert texts[0].splitlines()[-1] == texts[1].splitlines()[-1]
     assert json.loads((folder / "names.json").read_text())["codes"]["early"] in texts[1]
-    counts = ganger.out("replay").splitlines()[0]
-    assert ganger.out("replay", "all.jsonl").splitlines()[0] == counts
+    counts = ganger.out("replay").splitlines()[:2]
+    assert ganger.out("replay", "all.jsonl").splitlines()[:2] == counts
 
 
 def test_log_import_reads_simulator_records_and_object_lists(folder: Path, ganger: Ganger) -> None:
     (folder / "record.jsonl").write_text(RECORD)
     result = ganger("log", "import", "record.jsonl")
     assert result.code == 0
-    assert "read 1 Node, 1 PersistentVolume, 1 Pod;" in result.err
-    assert "skipped: 1 Service;" in result.err
+    assert "read 1 Node, 1 PersistentVolume, 1 Pod (" in result.err
+    assert "(skipped: 1 Service)" in result.err
     assert "Pending" in ganger.out("get", "pod", "p")
     (folder / "live.yaml").write_text(ganger.out("get", "nodes,pods", "-o", "yaml"))
     assert ganger("--cluster", "live", "log", "import", "live.yaml").code == 0

@@ -48,7 +48,7 @@ def fill_and_upgrade(ganger, later, location):
 
 
 def assert_refused(ganger, location, feature):
-    reason = f"needs ganger {LATER} or newer, since it has {feature}: upgrade ganger"
+    reason = f"needs ganger {LATER} or newer, because it has {feature}: upgrade ganger"
     for words in (("get", "pods"), ("apply", "-f", TRAIN), ("db", "upgrade"), ("db", "backup", "refused")):
         assert ganger.error("--store", location, *words).endswith(reason)
     current = ganger("--store", location, "db", "current")
@@ -80,7 +80,7 @@ def assert_stopped(log):
 def test_both_releases_use_a_store_that_only_gained_a_column(ganger, later, location):
     fill_and_upgrade(ganger, later, location)
     store = ("--store", location)
-    usable = f"{LATER_REVISION} (newer than this ganger, which may still use it)\n"
+    usable = f"{LATER_REVISION} (newer than this ganger, but compatible with it)\n"
     assert ganger.out(*store, "db", "upgrade", "--schema-only") == usable
     current = ganger.out(*store, "db", "current", "--releases")
     assert current.startswith(f"{usable}The oldest release that may use this store is {THIS_RELEASE}.\n")

@@ -168,7 +168,7 @@ def test_an_exported_log_is_redacted_into_another_file(ganger: Ganger) -> None:
 )
 def test_simulate_keeps_dates(ganger: Ganger, folder: Path, first: str, second: str, created: str) -> None:
     write_trace(folder, first, second)
-    assert re.search(r"Time simulated: +[36]h10m", ganger("simulate", ".").out)
+    assert re.search(r"simulated .* for [36]h10m", ganger("simulate", ".").out)
     assert f'"creationTimestamp": "{created}"' in ganger.out("get", "podgroup", "second", "-o", "json")
 
 
@@ -178,7 +178,7 @@ def test_simulate_keeps_dates(ganger: Ganger, folder: Path, first: str, second: 
         "--store 'a=b c.db' --cluster x simulate .",
         "simulate . --store new.db --cluster x",
         "whatif --from my.db --save fork",
-        "rejections -f log.jsonl",
+        "rejections --until 2 -f log.jsonl",
     ],
 )
 def test_printed_hints_run(ganger: Ganger, command: str) -> None:
@@ -224,6 +224,6 @@ def test_redacting_overwrites_an_earlier_export_but_no_log_of_another_history(ga
     assert "--redact -f log.jsonl NEW_FILE" in ganger.error(*export, "--redact", "log.jsonl")
     assert Path("log.jsonl").read_bytes() == incident
     assert ganger(*export, "own.zst").code == 0
-    assert "another history" in ganger("log", "export", "--redact", "-f", "log.jsonl", "own.zst").err
+    assert "contains a different log" in ganger("log", "export", "--redact", "-f", "log.jsonl", "own.zst").err
     for _ in range(2):
         assert ganger(*export, "--redact", "own.zst").code == 0

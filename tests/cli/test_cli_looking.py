@@ -107,7 +107,7 @@ def test_served_export_keeps_its_clock_and_creates_no_store(folder):
     with serving(folder, "-f", str(SLOW_TO_END)) as server:
         story = server.get(f"{GANGER_V1}/namespaces/prod/podgroups/chat-serving/history?view=story")
         assert server.stop() == 0
-    assert story["summary"] == "has waited at least 4m"
+    assert story["summary"].endswith("has waited at least 4m")
     assert not (folder / "ganger.db").exists()
 
 

@@ -139,7 +139,7 @@ def test_not_found_error_also_suggests_jobs_without_pods(ganger, folder, command
 
 def test_why_at_a_past_time_on_a_dump_points_to_ganger_record(ganger):
     error = ganger("why", "llm", "--at", "-1h", "-f", str(REPO / "examples/clusters/native.json")).err
-    assert error.endswith("run `ganger` without -f or --context on the store of `ganger record`\n")
+    assert error.endswith("run `ganger record`, and ask without -f or --context\n")
 
 
 @pytest.mark.parametrize(

@@ -70,7 +70,8 @@ def test_why_ranks_a_scheduler_refusal_before_pods_not_yet_created(ganger):
     objects = json.loads(gzip.decompress((REPORTS.parent / "one_namespace/ray-no-room.json.gz").read_bytes()))
     told = ganger("why", "rayjob/embed", *dump_options(objects, "lab-9bdd"), "-o", "json")
     cause, *others = json.loads(told.out)["findings"]
-    assert cause["clauses"] == ["default-scheduler says: 4 Insufficient nvidia.com/gpu"]
+    assert "default-scheduler" in cause["summary"]
+    assert "4 Insufficient nvidia.com/gpu" in cause["summary"]
     assert "controller.podsNotMade" in [each["code"] for each in others]
 
 
@@ -82,7 +83,7 @@ def test_why_reads_quota_reason_from_an_event_if_workloads_are_forbidden(ganger)
 
 def test_an_empty_list_does_not_advise_all_namespaces(ganger):
     code, out, _ = ganger("why", *dump_options(IN_KUEUE, "empty", forbidden=()))
-    assert (code, out.splitlines()[0]) == (0, "No job in namespace empty is known to wait.")
+    assert (code, out.splitlines()[0]) == (0, "No job in namespace empty is known to be waiting.")
 
 
 def test_forbidden_errors_of_kubectl_merge_into_one_missing_rights_line():
@@ -130,8 +131,8 @@ def test_why_does_not_advise_dumping_forbidden_kueue_workloads(ganger):
 
 def test_why_cannot_tell_room_if_other_namespaces_pods_are_unread(ganger):
     out = ganger("why", "job/train", *dump_options(IN_KUEUE, "default", forbidden=())).out
-    assert "its queue lacks quota" in out
-    assert "cannot tell whether there is room" in out
+    assert "it needs 6 nvidia.com/gpu, and its queue allows 4" in out
+    assert "cannot tell whether its Pods would fit" in out
 
 
 A_NODE = next(each["metadata"]["name"] for each in IN_KUEUE if each["kind"] == "Node")

@@ -26,9 +26,9 @@ def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, memory_clus
         assert all(item[each] == alone[each] for each in ("findings", "object", "outlook"))
     assert ganger("why", "-A").out.startswith("3 jobs have not started\n")
     empty = ganger("why", "-n", "team-a")
-    assert empty.out.startswith("No job in namespace team-a waits to start.")
+    assert empty.out.startswith("No job in namespace team-a is waiting to start.")
     assert (empty.code, empty.err) == (0, "found in namespace default: use -n or -A\n")
-    assert ganger.out("why", "-A", "--at", "2") == "No job waits to start.\n"
+    assert ganger.out("why", "-A", "--at", "2") == "No job is waiting to start.\n"
     assert "either a name or -A" in ganger.error("why", "-A", "big")
 
 
@@ -69,13 +69,16 @@ def test_why_answers_from_an_exported_log_as_from_the_store(ganger, memory_clust
     assert ganger("log", "export", "incident.jsonl.zst").code == 0
     asked = ganger("why", "podgroup/big", "-f", "incident.jsonl.zst", "--level", "0")
     assert (asked.code, asked.out) == (1, ganger("why", "podgroup/big", "--level", "0").out)
-    assert "give it alone" in ganger.error("why", "-f", "incident.jsonl.zst", "-f", "incident.jsonl.zst")
+    assert "cannot be combined with other files" in ganger.error(
+        "why", "-f", "incident.jsonl.zst", "-f", "incident.jsonl.zst"
+    )
 
 
-def test_history_story_prints_each_finding_only_once(ganger):
+def test_history_story_lists_each_finding_only_once(ganger):
     story = ganger("history", "--story", "llm", "-f", str(CLUSTERS / "audit.jsonl")).out
-    assert story.count("Unschedulable: ") == 1
-    assert " ".join(story.split()).count("it needs 3 nodes with 1 nvidia.com/gpu") == 1
+    _, _, table = story.partition("WHAT HAPPENED")
+    assert table.count("1 rejection") == 1
+    assert " ".join(table.split()).count("it needs 3 nodes with 1 nvidia.com/gpu") == 1
 
 
 def test_queue_filters_by_namespace_unless_all_are_requested(ganger, memory_cluster):
@@ -85,5 +88,5 @@ def test_queue_filters_by_namespace_unless_all_are_requested(ganger, memory_clus
     assert ganger("queue", "-n", "team-a") == (
         0,
         "",
-        "Nothing waits in namespace team-a.\nfound in namespace default: use -n or -A\n",
+        "Nothing is waiting in namespace team-a.\nfound in namespace default: use -n or -A\n",
     )

@@ -32,12 +32,12 @@ def dump(path: Path, *manifests: Manifest) -> str:
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [
-        pytest.param(["why", "llama"], 1, "PodGroup default/llama is Unschedulable", id="why"),
+        pytest.param(["why", "llama"], 1, "PodGroup default/llama cannot start", id="why"),
         pytest.param(["queue"], 0, "PodGroup/default/llama", id="queue"),
         pytest.param(["get", "pods"], 0, "llama-0", id="get"),
         pytest.param(["describe", "pod", "llama-0"], 0, "llama-0", id="describe"),
         pytest.param(["history", "pod", "llama-0"], 0, "created", id="history"),
-        pytest.param(["whatif", "--delete", "node/n1"], 0, "No jobs affected", id="whatif"),
+        pytest.param(["whatif", "--delete", "node/n1"], 0, "would not affect any job", id="whatif"),
     ],
 )
 def test_every_reading_command_takes_files(
@@ -47,7 +47,7 @@ def test_every_reading_command_takes_files(
     told = ganger(*words, *files)
     assert told.code == code, told
     assert text in told.out
-    assert told.err.startswith("read 2 Pods, 1 Node, 1 PodGroup; the objects have no times")
+    assert told.err.startswith("read 2 Pods, 1 Node, 1 PodGroup. The objects have no timestamps")
     assert sorted(path.name for path in folder.iterdir()) == ["a.yaml", "b.yaml"]
 
 
@@ -78,7 +78,7 @@ def test_why_accepts_a_job_named_with_its_api_group(ganger: Ganger) -> None:
 
 def test_why_reads_a_cluster_dump_from_standard_input(ganger: Ganger, folder: Path) -> None:
     text = Path(dump(folder / "a.yaml", *NODES, *GANG)).read_text()
-    assert "llama is Unschedulable" in ganger("why", "llama", "-f", "-", stdin=text).out
+    assert "llama cannot start" in ganger("why", "llama", "-f", "-", stdin=text).out
 
 
 def test_diff_of_two_dumps_lists_created_and_deleted_objects(ganger: Ganger, folder: Path) -> None:
@@ -86,7 +86,7 @@ def test_diff_of_two_dumps_lists_created_and_deleted_objects(ganger: Ganger, fol
     second = dump(folder / "second.yaml", *NODES, node("n2", gpu=8), *GANG[:2])
     told = ganger("diff", "--from", first, "--to", second)
     assert told.code == 1
-    assert "1 created, 1 deleted" in told.unwrapped
+    assert "1 object was created, 1 was deleted" in told.unwrapped
     assert "+  Node/n2" in told.out
     assert "-  Pod/default/llama-1" in told.out
     assert "Node/n1" not in told.out
@@ -98,7 +98,7 @@ def test_diff_of_two_dumps_lists_created_and_deleted_objects(ganger: Ganger, fol
     [
         pytest.param(["--from", "a.yaml"], "give what to compare the file with: --to FILE or", id="one file"),
         pytest.param(["--from", "a.yaml", "--to", "b.yaml"], "there is no file 'b.yaml'", id="no file"),
-        pytest.param(["--from", "-2h", "--to", "a.yaml"], "--from must be a file, too", id="no past"),
+        pytest.param(["--from", "-2h", "--to", "a.yaml"], "--from must be a file too", id="no past"),
         pytest.param(["--from", "a.yaml", "--server", "http://x"], "either --server or files", id="both"),
     ],
 )
@@ -206,7 +206,7 @@ def test_kubectl_finds_the_plugin(folder: Path) -> None:
             env={"PATH": path, "HOME": str(folder), "KUBECONFIG": str(kubeconfig)},
         )
     assert done.returncode == 1, done.stderr
-    assert "PodGroup default/llama is " in done.stdout
+    assert "PodGroup default/llama cannot start" in done.stdout
 
 
 def test_why_at_a_past_time_uses_nodes_from_another_file(ganger: Ganger, folder: Path) -> None:
@@ -225,9 +225,9 @@ def test_why_at_a_past_time_uses_nodes_from_another_file(ganger: Ganger, folder:
     assert "no Node was read" in " ".join(alone.out.split())
     past = "2026-11-30T04:12:45Z"
     both = ganger("why", "llm", "--at", past, "-f", "watch.jsonl", "-f", "nodes.yaml")
-    assert "; ganger agrees" in both.out
+    assert "(ganger agrees)" in both.out
     assert ganger("log", "import", "watch.jsonl", "nodes.yaml").code == 0
-    assert "; ganger agrees" in ganger("why", "llm", "--at", past).out
+    assert "(ganger agrees)" in ganger("why", "llm", "--at", past).out
 
 
 def test_queue_warns_about_forbidden_podgroups_and_missing_nodes(ganger: Ganger, folder: Path) -> None:

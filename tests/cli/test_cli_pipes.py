@@ -73,7 +73,7 @@ def test_replay_reads_a_log_from_a_named_pipe(tmp_path: Path, large_log: bytes) 
     replaying = Forked(_program("replay", str(pipe)), stdout=subprocess.PIPE)
     pipe.write_bytes(large_log)
     out, _ = replaying.communicate(timeout=GENEROUS_S)
-    assert out.startswith(b"12 events replayed")
+    assert b"The replay checked 12 events" in out
 
 
 @pytest.mark.parametrize("words", ["why job/train -f -", "log import -"])

@@ -35,7 +35,9 @@ def test_policy_annotation_has_settings_but_no_user_chosen_names():
     ("annotation", "said", "code", "text"),
     [
         pytest.param(GPU, "", "scheduling.fits", "fits on n1", id="no hold"),
-        pytest.param(GPU, HELD_ROOM_MESSAGE, "scheduling.heldForAnother", "has reserved some", id="hold"),
+        pytest.param(
+            GPU, HELD_ROOM_MESSAGE, "scheduling.heldForAnother", "has reserved the free capacity", id="hold"
+        ),
         pytest.param(OWN, "", "scheduling.notJudged", "profiles of ganger", id="own profile"),
         pytest.param(None, "", *UNREAD, id="forbidden"),
         pytest.param(GPU.replace("one", "two"), "", *UNREAD, id="of an earlier holder"),

@@ -117,7 +117,7 @@ def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Pa
             recorder.start()
             postgres.stop()
             server.put(POD, pod("late"))
-            recorder.wait_for_note("the recorder waits for the store")
+            recorder.wait_for_note("the recorder is waiting for the store")
             postgres.start()
 
             wait_for(lambda: "late" in ganger("--store", location, "get", "pods").out)
@@ -202,7 +202,7 @@ def test_why_names_the_missing_clusterrole_rule_for_deployments(
         web["metadata"]["labels"] = {"pod-template-hash": "5d8f7c9b6d"}
         server.put(POD, web)
     recorder.start()
-    recorder.wait_for_note("missing in the role")
+    recorder.wait_for_note("the role does not allow")
     wait_for(lambda: all(key.partition("/")[2] in ganger("get", "pods").out for key in server.objects(POD)))
     wait_for(lambda: "out of date" not in ganger("why", "podgroup/llama").out.lower())
 

@@ -13,7 +13,7 @@ from support.running.observed import RECORDINGS
         pytest.param(
             "foreign/coscheduling/gang-lacks-gpus",
             ["why", "train", "--at", "2026-12-17T07:33:00Z"],
-            ["it fits now: 3 Pods fit on n1, n2, n3", "; ganger agreed at that time"],
+            ["it fits now", "3 Pods fit on n1, n2, n3", "; ganger agreed at that time"],
             id="there is room since the refusal",
         ),
         pytest.param(
@@ -25,7 +25,7 @@ from support.running.observed import RECORDINGS
         pytest.param(
             "audit/clouds/gke-gang-lacks-gpus",
             ["why", "llm", "--at", "2026-12-17T07:47:15Z"],
-            ["cannot start: it needs 3 nodes with 1", "no message of its scheduler was found"],
+            ["cannot start: it needs 3 nodes with 1", "no message from its scheduler"],
             id="a log without conditions and Events",
         ),
     ],
@@ -43,7 +43,7 @@ def test_why_at_an_earlier_time_notes_when_the_log_ends(ganger: Ganger) -> None:
     """An answer can be about an earlier time, when less was there."""
     path = RECORDINGS / "clusters" / "foreign" / "volcano" / "gang-lacks-gpus.jsonl"
     told = ganger("why", "train", "--at", "2026-12-17T07:19:14Z", "-f", str(path))
-    assert "; the log ends at 2026-12-17T07:19:17Z" in told.err
+    assert ". The log ends at 2026-12-17T07:19:17Z" in told.err
     assert "3 wanted, 0 created" in told.out
 
 

@@ -192,7 +192,7 @@ def test_delete_on_a_server_honours_dry_run_and_ignore_not_found(
     assert ganger(*words) == (
         0,
         'podgroup "trainer" deleted\npod "held" deleted\nnode "n2" deleted\n',
-        'podgroup "trainer" stays until its Pods have ended\n',
+        'podgroup "trainer" stays until its Pods have finished\n',
     )
     assert ganger.out("delete", "pod/held", "--ignore-not-found", "--server", server) == ""
     assert (
@@ -341,7 +341,7 @@ def test_commands_report_an_unknown_answer_from_a_non_ganger_server(
     with listening(stranger) as url:
         error = ganger.error(*words, "--server", url, stdin=yaml.safe_dump(node("n1")))
 
-    assert "gave an unknown answer" in error
+    assert "gave an unexpected answer" in error
 
 
 @pytest.mark.slow(one_in=2)

@@ -90,7 +90,7 @@ def test_only_a_reader_of_all_namespaces_gets_the_log(
         monkeypatch.setenv("GANGER_TOKEN", token_of("ada"))
         refusal = ganger.error("log", "export", "log.jsonl", "--server", url)
         assert 'User "ada" cannot list resource "pods"' in refusal
-        assert "only for readers of all namespaces" in refusal
+        assert "must be allowed to read all namespaces" in refusal
         assert files_in(folder) == {"tokens.yaml"}
         monkeypatch.setenv("GANGER_TOKEN", token_of("root"))
         assert ganger.out("log", "export", "--server", url) == ganger.out("log", "export")

@@ -113,7 +113,7 @@ def test_why_reads_folders_support_bundles_and_must_gather_archives(ganger, fold
     for path in paths:
         told = ganger("why", "train", "-f", str(path))
         assert ANSWER in told.unwrapped
-        assert "3 Pods, 2 Nodes, 1 PodGroup;" in told.err
+        assert "3 Pods, 2 Nodes, 1 PodGroup." in told.err
 
 
 @pytest.mark.slow(one_in=3)
@@ -152,7 +152,7 @@ def test_duplicate_object_with_the_higher_resource_version_wins(ganger, folder, 
 def test_why_reads_cluster_info_dump_and_notes_it_lacks_podgroups(ganger, name):
     told = ganger("why", "pod/llm-0", "-f", str(SAVED / name))
     assert told.out.startswith("Pod default/llm-0 is Unschedulable")
-    assert "read 6 Events, 3 Nodes, 3 Pods;" in told.err
+    assert "read 6 Events, 3 Nodes, 3 Pods." in told.err
     assert "saves no PodGroups" in told.err
 
 
@@ -183,8 +183,8 @@ def test_empty_list_file_is_accepted_with_others_but_rejected_alone(ganger, clea
 @pytest.mark.parametrize(("options", "namespace"), [([], "default"), (["-n", "ml"], "ml")])
 def test_manifests_without_a_namespace_get_the_given_or_default_one(ganger, options, namespace):
     told = ganger("why", "train", "-f", str(SAVED / "no-namespace.yaml"), *options)
-    assert told.out.startswith(f"PodGroup {namespace}/train is Unschedulable")
-    assert "it needs room for 3 Pods of 2 nvidia.com/gpu, and its nodes have room for 2" in told.unwrapped
+    assert told.out.startswith(f"PodGroup {namespace}/train cannot start")
+    assert "3 Pods with 2 nvidia.com/gpu each, and only 2 will fit" in told.unwrapped
     assert "1970" not in told.out + told.err
 
 
@@ -194,7 +194,7 @@ def test_requests_default_to_limits_in_a_handwritten_pod_manifest(ganger, folder
         del each["spec"]["containers"][0]["resources"]["requests"]
     (folder / "pool.json").write_text(json.dumps(as_list([node("n1", gpu=8), *pods])))
     told = ganger("why", "new", "-f", "pool.json")
-    assert "it needs a node with 8 nvidia.com/gpu free, and none will have that" in told.unwrapped
+    assert "it needs a node with 8 nvidia.com/gpu free" in told.unwrapped
     assert "nvidia.com/gpu is used by Pod old (8)" in told.out
 
 
@@ -204,7 +204,7 @@ def test_pod_gets_default_namespace_despite_garbage_in_unread_fields(ganger, fol
     del lone["metadata"]["namespace"]
     text = json.dumps(as_list([node("n1"), lone])).encode()
     (folder / "odd.json").write_bytes(text.replace(b'"ODD"', odd))
-    assert ganger("why", "p", "-f", "odd.json").out.startswith("Pod default/p is Unschedulable")
+    assert ganger("why", "p", "-f", "odd.json").out.startswith("Pod default/p cannot start")
 
 
 def test_diff_import_apply_and_delete_read_archives(ganger, folder):

@@ -37,7 +37,7 @@ def test_a_reader_who_may_not_list_jobs_is_not_sent_to_their_controller(ganger):
     facts = {"time": "2026-01-02T00:00:00Z", "lacks": list(describe_forbidden_kinds({jobs: None}, ()))}
     Path("own.json").write_text(json.dumps({"kind": "List", "items": items, "ganger": facts}))
     out = ganger("why", f"job/{job.name}", "-n", job.team, "-f", "own.json").out
-    assert "its Pod is refused by volcano" in out
-    assert "Would help   request less of what is insufficient, or ask your administrator" in out
+    assert "its Pod was rejected by volcano" in out
+    assert "Would help   request less of the insufficient resource, or ask your administrator" in out
     assert ASK_A_SERVER in out.partition("Would help")[2]
     assert "kube-controller-manager" not in out

@@ -151,7 +151,7 @@ def test_differing_decision_is_the_last_step_also_if_another_object_is_chosen(ga
 
 def test_decision_of_unknown_rules_is_not_called_the_same(ganger, save):
     log = save(edited(uncordoned(), 5, scheduler="other 9"))
-    assert steps(ganger, log)[4]["happened"][0].endswith("(not decided again)")
+    assert steps(ganger, log)[4]["happened"][0].endswith("(not repeated)")
     assert steps(ganger, log)[4]["decision"] == "skipped"
     assert steps(ganger, log, "--against-current")[4]["decision"] == "same"
 
@@ -159,7 +159,7 @@ def test_decision_of_unknown_rules_is_not_called_the_same(ganger, save):
 @pytest.mark.parametrize("width", [40, 80, 140])
 def test_rows_fit_the_screen(ganger, save, monkeypatch, width):
     monkeypatch.setenv("COLUMNS", str(width))
-    table = ganger("replay", save(uncordoned()), "--steps").out.partition("events replayed")[0]
+    table = ganger("replay", save(uncordoned()), "--steps").out.partition("ganger repeated")[0]
     assert "uncordoned" in table
     assert max(map(len, table.splitlines())) <= width
 

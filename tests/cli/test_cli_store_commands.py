@@ -69,13 +69,13 @@ def test_empty_queue_prints_a_note_on_stderr_and_exits_0(folder: Path, ganger: G
     ("words", "code", "verdict"),
     [
         pytest.param(["pg/trainer"], 0, "PodGroup default/trainer is Scheduled", id="placed"),
-        pytest.param(["podgroup", "big"], 1, "PodGroup default/big is Unschedulable", id="not placed"),
+        pytest.param(["podgroup", "big"], 1, "PodGroup default/big cannot start", id="not placed"),
         pytest.param(["pod", "held"], 1, "Pod default/held is Gated", id="gated"),
         pytest.param(["pod/other", "-n", "team-a"], 0, "Pod team-a/other is Scheduled", id="elsewhere"),
         pytest.param(
             ["pg/big", "--at", "16"], 1, "PodGroup default/big is Pending", id="before it was tried"
         ),
-        pytest.param(["pg/big", "--level", "0"], 1, "PodGroup default/big is Unschedulable", id="in short"),
+        pytest.param(["pg/big", "--level", "0"], 1, "PodGroup default/big cannot start", id="in short"),
     ],
 )
 def test_why_prints_the_verdict_and_exits_0_only_if_scheduled(
@@ -99,10 +99,10 @@ def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     assert brief["at"] == {"position": int(memory_cluster.position), "time": "2026-01-01T00:01:00.000000Z"}
     (short,), (long,) = brief.pop("findings"), whole.pop("findings")
     assert whole | brief == whole
-    assert (short["summary"], short["clauses"]) == (
-        long["summary"],
-        long["clauses"][:-1],
-    )  # without the users
+    assert short["summary"] == long["summary"]
+    (users,) = (each for each in long["clauses"] if each not in short["clauses"])
+    assert "is used by" in users
+    assert short["clauses"] == [each for each in long["clauses"] if each != users]
     assert whole["quorum"]["minCount"] == 2
 
 
@@ -230,8 +230,11 @@ def test_replay_of_an_intact_log_reports_the_same_head_hash(
 ) -> None:
     lines = ganger.out("replay").splitlines()
 
-    assert lines[0] == f"{memory_cluster.position} events replayed, 3 attempts decided again"
-    assert lines[1] == f"same: the head hash is {memory_cluster.cluster.log.head().hash.hex()}"
+    assert lines == [
+        "ganger repeated 3 scheduling decisions, and each came out the same as in the log",
+        f"The replay checked {memory_cluster.position} events",
+        f"The head hash is {memory_cluster.cluster.log.head().hash.hex()}",
+    ]
 
 
 def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ganger: Ganger) -> None:
@@ -246,12 +249,14 @@ def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ga
     result = ganger("replay")
 
     assert (result.code, result.err) == (1, "")
-    assert "diverged at position 5, in the attempt at position 4 of Pod/default/a:" in result.out
     lines = result.out.splitlines()
-    assert lines[-5:] == [
-        "  FIELD   RECORDED   DECIDED AGAIN",
-        '  node    "n2"       "n1"',
-        "To see more:",
+    assert lines[:3] == [
+        "The decision about Pod default/a at position 4 came out differently in the replay,"
+        " in the event at position 5",
+        "  FIELD   IN THE LOG   IN THE REPLAY",
+        '  node    "n2"         "n1"',
+    ]
+    assert lines[-2:] == [
         "  ganger why Pod a -n default --at 4",
         "  ganger get nodes,pods -A --at 3",
     ]

@@ -26,7 +26,7 @@ def test_apply_run_why_delete_and_replay_work_on_each_database(location: str, ga
     assert "Pod/default/b" in ganger.out(*store, "queue")
     assert ganger(*store, "delete", "-f", "-", stdin=MANIFESTS).out.count("deleted") == 4
     assert "PodBound" in ganger.out(*store, "history", "pod", "a")
-    assert ganger.out(*store, "replay").splitlines()[-1].startswith("same: ")
+    assert "came out the same" in ganger.out(*store, "replay")
     assert ganger.out(*store, "log", "verify").endswith("verified\n")
 
 
@@ -59,7 +59,7 @@ def test_forks_log_windows_and_redaction_work_on_postgres(
     (folder / "more.yaml").write_text(yaml.safe_dump(node("more", gpu=8)))
 
     assert ganger(*store, "whatif", "-f", "more.yaml", "--at", "4", "--save", "fork").code == 1
-    assert ganger.out(*store, "--cluster", "fork", "replay").splitlines()[-1].startswith("same: ")
+    assert "came out the same" in ganger.out(*store, "--cluster", "fork", "replay")
     assert ganger(*store, "diff", "--from", "4").code == 1
     assert ganger.error(*store, "get", "pods", "--at", str(2**70)).endswith("the log ends at 8")
     ganger(*store, "log", "export", "--since", "4", "--redact", "window.zst")

@@ -75,8 +75,8 @@ def test_ui_follows_one_namespace_of_a_running_cluster_read_only(tmp_path: Path)
             assert 'title="All clusters">prod</a>' in first
             assert "namespaces that are not recorded are not listed" in first
             assert "in use in the cluster" not in first
-            assert "Cannot tell whether a job in namespace other waits" in other
-            assert "Not all was read: only some namespaces" in client.get("/ui/nodes").text
+            assert "whether a job in namespace other is waiting" in other
+            assert "Some objects were not read: only some namespaces" in client.get("/ui/nodes").text
             assert client.get("/ganger/v1/why?namespace=default").json()["hasReadPods"]
             server.put(POD, pod("late"))
             wait_for(lambda: client.get(f"{PODS}/late").is_success)

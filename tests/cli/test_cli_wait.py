@@ -79,12 +79,12 @@ def test_wait_ends_on_timeout_hopeless_job_or_start_on_a_real_cluster(ganger, tm
         pod = f"{PODS}/{server.client.get(PODS).json()['items'][0]['metadata']['name']}"
 
         code, out, error = ganger("why", "job/train", "--wait=1s", *source)
-        assert (code, out.count("must wait for the kubelet"), "is over" in error) == (1, 1, True)
+        assert (code, out.count("kubelet has not reported"), "timed out" in error) == (1, 1, True)
 
         container = {"name": "main", "image": "a", "state": {"waiting": {"reason": "InvalidImageName"}}}
         _set_status(server, pod, containerStatuses=[container])
         code, out, error = ganger("why", "job/train", "--wait", *source)
-        assert (code, "cannot get an image" in out, "waiting will not" in error) == (1, True, True)
+        assert (code, "image name" in out, "waiting will not" in error) == (1, True, True)
 
         _set_status(server, pod, containerStatuses=None)
         with why_process("--wait", "job/train", *source) as (process, first):
@@ -127,5 +127,5 @@ def test_wait_fails_if_the_server_stops_answering(tmp_path, monkeypatch, stop):
         server.post(PODS, pod_for("alone"))
         target = NameQuery(("pod/alone",), "default", True)
         question = waiting.WhyPoller(Settings("", "default"), server.url, target, 0, None)
-        with pytest.raises(CannotDo, match="cannot tell any longer whether it starts"):
+        with pytest.raises(CannotDo, match="can no longer tell whether it will start"):
             waiting.wait_for_start(question, math.inf, lambda _: server.process.send_signal(stop))

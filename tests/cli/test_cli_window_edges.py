@@ -39,7 +39,7 @@ def test_the_named_flag_brings_the_attempt_into_the_replay(
     missed = ganger(*export)
     assert (missed.code, missed.err) == (0, f"Warning: the window {problem}; to include it, use {flag}\n")
     replayed = ganger.out("replay", "-", stdin=missed.out)
-    assert "\nno decision was compared: " in replayed
+    assert replayed.startswith("There is no scheduling decision to repeat")
     assert "same" not in replayed
 
     window = ganger.out(*export, *flag.split())
@@ -74,7 +74,7 @@ def test_the_flag_reaches_back_to_the_state_on_which_the_attempt_is_based(
     assert ganger("log", "export", "--since", "4").err.endswith("to include it, use --since 2\n")
     assert ganger("log", "export", "--since", "3").err.endswith("to replay it, use --since 2\n")
     window = ganger.out("log", "export", "--since", "2")
-    assert "1 attempt decided again\nsame: " in ganger.out("replay", "-", stdin=window)
+    assert "1 scheduling decision, and it came out the same" in ganger.out("replay", "-", stdin=window)
 
 
 def test_the_rejection_of_a_recorded_scheduler_is_named(folder: Path, ganger: Ganger) -> None:
@@ -83,5 +83,5 @@ def test_the_rejection_of_a_recorded_scheduler_is_named(folder: Path, ganger: Ga
     (rejection,) = json.loads(ganger("rejections", "-o", "json").out)["items"]
     position = str(rejection["position"])
     assert (
-        f"the scheduler's verdict at position {position}" in ganger("log", "export", "--since", position).err
+        f"the scheduler's decision at position {position}" in ganger("log", "export", "--since", position).err
     )

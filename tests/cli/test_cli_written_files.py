@@ -142,7 +142,7 @@ def test_no_command_writes_over_its_input(ganger: Ganger, words: str, spelling: 
     Path("soft").symlink_to("in/it.yaml")
     Path("hard").hardlink_to("in/it.yaml")
     Path("linked").symlink_to("in")
-    assert "is the file that is read" in ganger.error(*words.split(), spelling)
+    assert "is also the input" in ganger.error(*words.split(), spelling)
     assert Path(spelling).read_text() == content
 
 
@@ -174,5 +174,5 @@ def test_export_spares_the_file_on_standard_input(folder: Path) -> None:
     words = [sys.executable, "-m", "ganger", "log", "export", "-f", "-", "--until", "5", "log"]
     with Path("log").open("rb") as log:
         result = subprocess.run(words, stdin=log, capture_output=True, check=False)
-    assert b"is the file that is read" in result.stderr
+    assert b"is also the input" in result.stderr
     assert Path("log").read_bytes() == INCIDENT

@@ -207,7 +207,7 @@ def test_deleting_the_group_alone_claims_no_deletion(ganger):
     run(ganger, *RING)
     answer = ganger("delete", "podgroup", "ring")
     assert (answer.code, answer.out) == (1, "")
-    assert "it stands for the labels" in answer.err
+    assert "it is derived from the labels" in answer.err
     answer = ganger("delete", "podgroup/ring", *(f"pod/ring-{index}" for index in range(4)))
     assert (answer.code, answer.err) == (0, "")
 

@@ -265,8 +265,8 @@ def test_gt_and_lt_tolerations_compare_taint_values_as_numbers(ganger, operator,
         ("k135-toleration-gt", (), "1.37 (the version is not known)"),
         ("k135-toleration-gt", ("v1.30.3+k3s1",), "1.35 (the newest kubelet is 1.30)"),
         ("k135-toleration-gt", ("v1.41.0",), "1.38 (the newest kubelet is 1.41)"),
-        ("k136-priority", ("v1.34.1", "v1.35.0"), "1.36 (the groups are of 1.36)"),
-        ("k138-empty-topology", ("v1.36.4",), "1.37 (the groups are of 1.37)"),
+        ("k136-priority", ("v1.34.1", "v1.35.0"), "1.36 (the groups use the API of 1.36)"),
+        ("k138-empty-topology", ("v1.36.4",), "1.37 (the groups use the API of 1.37)"),
     ],
 )
 def test_stderr_note_says_which_versions_rules_apply_and_why(ganger, name, kubelets, words):

@@ -23,7 +23,7 @@ def words_of(result):
 @pytest.mark.parametrize("asked", ["job/tune", "-A"])
 def test_lack_of_a_rack_is_said_once_although_two_stages_find_it(ganger, asked):
     said = words_of(ganger("why", asked, "-n", "asr", "-f", str(COPIES / "kueue-rack.json.gz")))
-    assert said.count("in one rack; the best rack, hr1, has 1") == 1
+    assert said.count("in one rack, and the best rack, hr1, has only 1") == 1
 
 
 def test_taint_that_closes_the_topology_of_kueue_is_said_once(ganger, tmp_path):

@@ -110,7 +110,7 @@ def test_a_redacted_window_keeps_the_workloads_apart_and_hides_their_names(gange
     assert ganger("--cluster", "copy", "log", "import", "window.jsonl").code == 0
     answer = ganger("--cluster", "copy", "why", "-A", "-o", "json").out
     assert "names the Workload" in answer
-    assert "Workload other" not in answer
+    assert r"Workload \"other" not in answer
 
 
 @pytest.mark.parametrize("objects", [TWO_WORKLOADS, [a_group(**OTHER_WORKLOAD)]], ids=["tree", "no tree"])

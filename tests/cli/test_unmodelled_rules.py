@@ -104,7 +104,7 @@ def test_a_remedy_names_its_victims_as_examples_on_1_38(ganger, minor, text):
 def test_the_gang_of_a_deployment_is_never_said_to_start(ganger, replicas, gpu, verdict):
     answer = whatif(ganger, two_nodes(38), [deployment(replicas, gpu=gpu)]).out
     assert verdict in answer.splitlines()[0]
-    assert "does not simulate this way to ask for a gang" in unwrap(answer)
+    assert "does not simulate this way of declaring a gang" in unwrap(answer)
 
 
 def test_a_deployment_is_refused_for_a_misspelt_policy(ganger):

@@ -247,7 +247,8 @@ def test_whatif_says_whether_a_job_would_start(folder):
     assert (alone["namespace"], alone["starts"], with_node["starts"]) == ("ml", False, True)
     assert alone["findings"][0]["code"] == "scheduling.resources"
     in_turn, more_nodes, smaller = alone["wouldHelp"]
-    assert in_turn["change"].startswith("wait: its Pods can run in turn")
+    assert in_turn["change"].startswith("wait ")
+    assert "in turn" in in_turn["change"]
     assert smaller["change"].startswith("lower parallelism of Job new from 2 to 1")
     assert more_nodes == {"change": "add a node like n", "proved": True}
 
@@ -290,7 +291,7 @@ def test_whatif_does_not_give_a_job_the_cause_of_another(folder):
     with in_process(_saved(folder, [node("n", gpu=8), node("m"), *pods])) as agent:
         huge, small = (agent.ask("whatif", name=each, cordon=["m"])["about"] for each in ("huge", "small"))
     assert "requests 16" in huge
-    assert small == "Pod/default/small: it still waits, with the cause scheduling.resources"
+    assert small == "Pod/default/small: it is still waiting, with the cause scheduling.resources"
 
 
 @pytest.mark.slow

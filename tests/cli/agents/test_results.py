@@ -160,6 +160,6 @@ def test_whatif_says_that_the_deadline_left_next_runs_untested(
         whole = agent.ask("whatif", cordon=nodes)
         monkeypatch.setattr("ganger.whatif.whatif._SHARE_FOR_NEXT_RUNS", -1)
         cut_off = agent.ask("whatif", cordon=nodes)
-    assert "1 job could not start again" in whole["summary"]
+    assert "CronJob team/train from starting again" in whole["summary"]
     assert "nextRunsCutOff" not in whole
     assert cut_off["nextRunsCutOff"] is True

@@ -49,7 +49,6 @@ def summary_lines(*findings, **fields):
 
 QUOTA = finding(
     Effect.BLOCKS,
-    "2 of its 4 Pods cannot be created",
     "ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
     "4 by this job, 4 by Job eval",
     said=SAID,
@@ -69,27 +68,26 @@ def test_the_causes_come_first_then_one_quote_then_the_remedies_of_level_1():
     )
     scheduler = SchedulerVerdict(name="other", reason="", message="0/3 nodes are available", since="")
     assert lines(QUOTA, room, would_help=changes, scheduler=scheduler) == [
-        "Job team/train has not started: 2 of its 4 Pods cannot be created",
+        "Job team/train has not started: ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
         "  Pods         4 wanted, 2 created, 2 bound, 2 running",
-        "  Because      ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
-        "               4 by this job, 4 by Job eval",
+        "  Details      4 by this job, 4 by Job eval",
         "  After that   there is room on the nodes for its 2 Pods",
-        "  Said by      job-controller, for 56y; ganger agrees",
+        "  Said by      job-controller, for 56y (ganger agrees)",
         "               exceeded quota: cap",
         "  Would help   raise the quota to 12 (tested)",
         "                 kubectl patch …",
         "               wait for Job eval (tested)",
         "               add a node (not enough: the quota)",
-        "  More         --level 2 shows 1 more change that would help, and all details",
+        "  More         --level 2 shows 1 more remedy and all details",
     ]
 
 
 @pytest.mark.parametrize(
     ("name", "agrees", "said_by"),
     [
-        ("other", True, "other; ganger agrees"),
+        ("other", True, "other (ganger agrees)"),
         ("ganger", True, "ganger"),
-        ("ganger", False, "ganger; ganger disagrees"),
+        ("ganger", False, "ganger (ganger disagrees)"),
     ],
 )
 def test_ganger_agrees_is_omitted_if_ganger_is_the_scheduler(name, agrees, said_by):
@@ -106,10 +104,10 @@ def test_level_2_prints_a_quoted_message_only_once():
 @pytest.mark.parametrize(
     ("fields", "expected"),
     [
-        ({}, "nothing was found"),
+        ({}, "ganger found no remedy"),
         ({"would_help": (change("x", proved=False),)}, "x (not tested)"),
         ({"would_help": (change("x", proved=False, remains="no room"),)}, "x (not enough: no room)"),
-        ({"plugin_error": "it is missing"}, "not known: it is missing"),
+        ({"plugin_error": "it is missing"}, "ganger cannot tell, because it is missing"),
     ],
 )
 def test_would_help_line_marks_missing_untested_and_insufficient_remedies(fields, expected):
@@ -118,13 +116,18 @@ def test_would_help_line_marks_missing_untested_and_insufficient_remedies(fields
 
 def test_advice_to_save_unread_kinds_appears_only_on_level_2():
     unread = finding(Effect.UNKNOWN, "LimitRanges were not read", "save them", code="creation.notRead")
-    assert summary_lines(QUOTA, unread)[4] == "  Not checked  LimitRanges were not read"  # below the cause
-    assert "  Not checked  LimitRanges were not read: save them" in summary_lines(QUOTA, unread, level=2)
+    not_checked = "  Not checked  LimitRanges were not read"
+    assert summary_lines(QUOTA, unread)[3] == not_checked  # below the cause
+    assert "save them" not in "\n".join(lines(QUOTA, unread))
+    assert summary_lines(QUOTA, unread, level=2)[3:5] == [not_checked, "               save them"]
 
 
 def test_succeeded_job_gets_an_ended_line_and_deleted_job_a_plain_headline():
     done = finding(Effect.CLEARED, "it has succeeded", "it wants no Pods", topic=Topic.SUCCEEDED)
-    assert lines(done, started=True)[2] == "  Ended        it has succeeded: it wants no Pods"
+    assert lines(done, started=True)[2:4] == [
+        "  Ended        it has succeeded",
+        "               it wants no Pods",
+    ]
     gone = finding(Effect.BLOCKS, "it is deleted", "it went at noon", code="controller.deleted")
     assert lines(gone, verdict=VerdictKind.DELETED)[0] == "Job team/train is deleted"
 
@@ -135,7 +138,7 @@ def test_started_job_of_unknown_size_gets_a_not_checked_line():
 
 
 def test_clause_ending_in_a_colon_joins_the_next_without_a_semicolon():
-    assert finding(Effect.BLOCKS, "no", "in use:", "4 by a", "more").text == "no: in use: 4 by a; more"
+    assert finding(Effect.BLOCKS, "no", "in use:", "4 by a", "more").text == "no; in use: 4 by a; more"
 
 
 def test_answer_for_a_started_job_has_only_headline_and_pod_counts():
@@ -147,12 +150,11 @@ def test_answer_for_a_started_job_has_only_headline_and_pod_counts():
 
 
 @pytest.mark.parametrize("level", [0, 1])
-def test_the_first_line_says_that_a_bound_pod_does_not_run_and_the_next_says_why(level):
-    image = finding(Effect.BLOCKS, "it cannot start", "tiny:1 cannot be pulled", code="startup.image")
-    assert lines(image, job=None, verdict=VerdictKind.SCHEDULED, level=level)[:2] == [
-        "Pod team/train-0 is Scheduled, but does not run: it cannot start",
-        "  Because      tiny:1 cannot be pulled",
-    ]
+def test_the_first_line_says_that_a_bound_pod_does_not_run_and_why(level):
+    image = finding(Effect.BLOCKS, "tiny:1 cannot be pulled", code="startup.image")
+    assert lines(image, job=None, verdict=VerdictKind.SCHEDULED, level=level)[0] == (
+        "Pod team/train-0 is Scheduled, but not running: tiny:1 cannot be pulled"
+    )
 
 
 TEXTS = st.lists(st.sampled_from(["a", "node", "x" * 40, "y" * 130]), min_size=1, max_size=30).map(" ".join)
@@ -174,10 +176,10 @@ def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(
     causes, doubts, remedies, is_cut_off, screen
 ):
     findings = [
-        finding(Effect.BLOCKS, "it waits", f"cause-{number} {first}", *more, said=SAID)
-        for number, (first, *more) in enumerate(causes)
+        finding(Effect.BLOCKS, f"cause-{number}", *clauses, said=SAID)
+        for number, clauses in enumerate(causes)
     ]
-    findings += (finding(Effect.UNKNOWN, "unknown", each) for each in doubts)
+    findings += (finding(Effect.UNKNOWN, each) for each in doubts)
     fields = {"would_help": tuple(remedies), "would_help_cut_off": is_cut_off, "screen": screen}
     short = lines(*findings, **fields)
     assert len(short) <= 18
@@ -185,8 +187,8 @@ def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(
     assert all(f"cause-{number}" in " ".join(short[:13]) for number in range(min(len(causes), 5)))
     assert SAID.message in " ".join(short)
     left_out = len({each.change for each in remedies}) - " ".join(" ".join(short).split()).count("(tested)")
-    assert ("nothing was found" in " ".join(short)) == (not remedies)
-    assert (f"--level 2 shows {left_out} more change" in short[-1]) == bool(left_out)
+    assert ("ganger found no remedy" in " ".join(short)) == (not remedies)
+    assert (f"--level 2 shows {left_out} more remed" in short[-1]) == bool(left_out)
     whole = "".join(summary_lines(*findings, level=2, **fields)).replace(" ", "")
     texts = (*(each.change for each in remedies), *(clause for each in findings for clause in each.clauses))
     assert all(text.replace(" ", "") in whole for text in texts)

@@ -178,5 +178,5 @@ def test_why_for_a_rejected_group_tree_fits_30_lines_and_names_the_cause(live: L
     assert len(told) + len(summary) // 110 + 1 <= 30
     assert max(map(len, told)) <= 120
     shown = "\n".join(told)
-    for decisive in ("stage-1-w3 needs 9", "nvidia.com/gpu", "rack-00, has 8"):
+    for decisive in ("stage-1-w3 needs 9", "nvidia.com/gpu", "rack-00, has only 8"):
         assert decisive in shown

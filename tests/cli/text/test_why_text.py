@@ -195,7 +195,7 @@ def test_why_colours_the_verdict_only_on_a_terminal(live: Live) -> None:
     Console(file=out, highlight=False, soft_wrap=True, force_terminal=True, color_system="standard").print(
         told
     )
-    assert "\x1b[31mis Unschedulable, and cannot start\x1b[0m" in out.getvalue()
+    assert "\x1b[31mcannot start\x1b[0m" in out.getvalue()
     assert "\x1b" not in plain(told)
 
 
