@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ganger.domain.events import Payload, PodAdded
 from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.phrase import Audience, Ref
+from ganger.domain.kube.phrase import Audience, Phrase, Ref
 from ganger.domain.objects import Pod
 from ganger.history.lookup.jobs import all_jobs
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
@@ -156,7 +156,7 @@ class Submission(NamedTuple):
         audience = Audience(self.ref.namespace)
         shown = (each for each in findings if not (self.not_judged and each.leaves_placement_open))
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in shown)
-        doubts = (audience.render(each.summary) for each in findings if each.leaves_placement_open)
+        doubts = (audience.render(_doubt_of(each)) for each in findings if each.leaves_placement_open)
         is_blocked = any(each.needs_change for each in findings)
         doubt = more if is_blocked else self.not_judged or next(doubts, "")
         if case is not None and is_placed and not doubt and (role := _role_without_bound_pod(case.job.pods)):
@@ -177,6 +177,12 @@ class Submission(NamedTuple):
             lacks=_all_that_is_absent(findings) or UNSET,
         )
         return job if complete else job.with_deadline_exceeded()
+
+
+def _doubt_of(finding: Finding) -> Phrase:
+    """Return why placement is open. For this code, the summary only says that the Pods have no node."""
+    is_in_clause = finding.code == Code.SCHEDULING_NOT_JUDGED and finding.clauses
+    return finding.clauses[0] if is_in_clause else finding.summary
 
 
 def _has_unplaced_gang(case: Case, placed: Container[str]) -> bool:

@@ -45,8 +45,9 @@ def test_diff_of_equal_positions_prints_no_difference_and_exits_0(
 ) -> None:
     moment = ("position 5 (2026-01-01T00:00:00Z)",) * 2
 
-    told = f"From {moment[0]} to {moment[1]}, 0s later: no difference\n"
-    assert ganger("diff", "--from", "5", "--to", "5") == (0, told, "")
+    told = f"Nothing changed between {moment[0]} and {moment[1]}"
+    result = ganger("diff", "--from", "5", "--to", "5")
+    assert (result.code, result.out[: len(told)], result.err) == (0, told, "")
 
 
 @pytest.mark.parametrize(

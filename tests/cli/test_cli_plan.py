@@ -46,7 +46,7 @@ def test_plan_uses_recorded_nodes_unless_a_goal_varies_their_number(ganger, fold
         (2, True, 40)
     ]
     lines = ganger.out(*words, "--goal", "max=10s", "--chart", "waits.svg").splitlines()
-    assert lines[2].split()[:4] == ["kube-scheduler", "up", "to", "2"]
+    assert table_of("\n".join(lines))[2].split()[:4] == ["kube-scheduler", "up", "to", "2"]
     assert any("2 nodes are enough and 1 is not" in line for line in lines)
     assert " ".join(" ".join(lines).split()).endswith("number of nodes is in service for the whole run.")
 
@@ -56,9 +56,10 @@ def test_plan_shows_recorded_waits_beside_runs_and_leaves_store_unchanged(ganger
     ganger("simulate", trace, "--policy", "gpu")
     before = (folder / "ganger.db").read_bytes()
     lines = ganger.out("plan", "--nodes", "6").splitlines()
-    assert [line.split()[0] for line in lines[:5]] == ["POLICY", "as", "gpu", "gpu", "kube-scheduler"]
-    assert lines[1].split()[3:8] == lines[2].split()[1:6]
-    assert "With the same nodes and policy, a run has exactly the waits of the store." in lines
+    table = table_of("\n".join(lines))
+    assert [line.split()[0] for line in table] == ["POLICY", "as", "gpu", "gpu", "kube-scheduler"]
+    assert table[1].split()[3:8] == table[2].split()[1:6]
+    assert "With the same nodes and policy, the simulation gives exactly the recorded waits." in lines
     assert (folder / "ganger.db").read_bytes() == before
 
 
@@ -97,7 +98,7 @@ def test_plan_exits_1_if_no_number_of_nodes_meets_the_goal(ganger, folder):
     result = ganger("plan", ".", "--policy", "gpu", "--like", "plain", "--goal", "max=1s")
     assert result.code == 1
     assert (
-        "For a max wait within 1s: under gpu, no number of nodes is enough (up to 3 were tried)."
+        "For a max wait within 1s under policy gpu, no number of nodes is enough (up to 3 were tested)."
         in result.out
     )
 
@@ -108,7 +109,7 @@ def test_plan_exits_1_if_no_number_of_nodes_meets_the_goal(ganger, folder):
     [
         (("trace", "--goal", "p50=1h"), "'p50=1h' must be mean, p95 or max with a duration"),
         (("trace", "--policy", "fifo"), "--policy 'fifo' must be gpu, kube-scheduler or a file that exists"),
-        (("trace", "--since", "1d"), "--since does not go with TRACE"),
+        (("trace", "--since", "1d"), "--since cannot be used with TRACE"),
         (("trace", "--like", "nobody"), "there is no node 'nobody'"),
         (("trace", "--chart", "none/a.svg"), "the folder none does not exist"),
         (("--since", "-1s"), "no job to plan with was submitted in this time"),
@@ -133,7 +134,7 @@ def test_ctrl_c_prints_the_runs_that_have_ended(ganger, trace, monkeypatch):
     monkeypatch.setattr(planning, "as_completed", then_interrupt)
     result = ganger("plan", trace, "--nodes", "5", "--nodes", "6")
     assert result.code == 130
-    assert [line.split()[1] for line in result.out.splitlines()[1:2]] == ["5"]
+    assert [line.split()[1] for line in table_of(result.out)[1:2]] == ["5"]
     assert "The plan was interrupted" in result.out
 
 
@@ -199,7 +200,7 @@ def test_plan_finds_the_needed_node_count_from_a_slurm_log(ganger, folder):
     words = ("plan", "log", "--policy", "gpu", "--workers", "1", "--goal", "max=1h")
     assert "the trace lists no nodes: add --node gpu=8" in ganger.error(*words)
     answer = ganger.out(*words, "--node", "gpu=8")
-    assert answer.splitlines()[1].startswith("as it was")
+    assert table_of(answer)[1].startswith("as it was")
     assert "2 nodes are enough and 1 is not" in answer
 
 
@@ -218,7 +219,7 @@ def test_goal_needs_nodes_for_already_running_pods_too(ganger, folder, goal, ser
     )
     apply_and_run(ganger, folder, pod("job", gpu=1, annotations={"ganger.dev/run-seconds": "600"}))
     answer = ganger.out("plan", "--policy", "gpu", "--workers", "1", "--goal", goal)
-    assert f"under gpu, {services + 1} nodes are enough" in answer
+    assert f"under policy gpu, {services + 1} nodes are enough" in answer
 
 
 def test_preempted_pod_that_never_runs_again_misses_the_goal(ganger, folder):
@@ -228,7 +229,7 @@ def test_preempted_pod_that_never_runs_again_misses_the_goal(ganger, folder):
     )
     apply_and_run(ganger, folder, pod("urgent", gpu=8, priorityClassName="high"))
     answer = ganger.out("plan", "--policy", "gpu", "--workers", "1", "--goal", "p95=1h")
-    assert "under gpu, 2 nodes are enough and 1 is not" in answer
+    assert "under policy gpu, 2 nodes are enough and 1 is not" in answer
     assert "with 1 node, Pods of 1 job that had started are left without a node" in answer
 
 
@@ -242,3 +243,7 @@ def test_a_load_that_is_too_large_for_the_memory_is_refused(ganger, folder, monk
 def test_plan_names_a_table_that_has_no_jobs(ganger, folder):
     (folder / "none.csv").write_text("job,submit_s,duration_s,gpu\n")
     assert "none.csv has no jobs" in ganger.error("plan", "none.csv", "--node", "gpu=8", "--nodes", "1")
+
+
+def table_of(answer: str) -> list[str]:
+    return next(part for part in answer.split("\n\n") if part.startswith("POLICY")).splitlines()

@@ -52,14 +52,14 @@ def test_plan_by_queue_gives_per_queue_waits_for_any_worker_count(ganger):
 
 def test_plan_summary_names_the_queues_that_gain_or_lose(ganger):
     lines = ganger.out(*PLAN, "--queues", "none").splitlines()
-    assert "  With no queues, vision (30m to 0s) gains; no queue loses." in lines
+    assert "  With no queues, vision (30m to 0s) gains, while no queue loses." in lines
 
 
 def test_goal_with_by_queue_must_be_met_by_each_queue(ganger):
     assert ganger(*PLAN, "--goal", "mean=25m").code == 0
     missed = ganger(*PLAN, "--goal", "mean=25m", "--by", "queue")
     assert missed.code == 1
-    assert "More nodes give a queue no more quota. Try other quotas with --queues." in missed.out
+    assert "Adding nodes does not raise the quota of a queue." in missed.out
 
 
 @pytest.mark.parametrize(

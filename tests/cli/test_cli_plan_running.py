@@ -38,8 +38,8 @@ def test_plan_simulates_the_jobs_still_present_in_a_running_cluster(ganger, fold
         )
         server.put(NODE, {"metadata": {"name": "m"}, "status": {"allocatable": GPUS | {"pods": "9"}}})
         server.put(JOB, job("old", "2026-03-01T00:00:00Z"))
-        assert "Each run simulates 2 jobs, beside 1 that ran from the start.\n" in ganger.out(*plan)
+        assert "Each run simulates 2 jobs, beside 1 that was already running.\n" in ganger.out(*plan)
         [run] = json.loads(ganger.out(*plan, "-o", "json"))["runs"]
         assert (run["jobs"], run["waitSeconds"]["max"]) == (2, 3600)
-        assert "--since does not go with a running cluster" in ganger.error(*plan, "--since", "1h")
-        assert "--kubeconfig does not go with TRACE" in ganger.error(*plan, "jobs.csv")
+        assert "--since cannot be used with a running cluster" in ganger.error(*plan, "--since", "1h")
+        assert "--kubeconfig cannot be used with TRACE" in ganger.error(*plan, "jobs.csv")

@@ -35,8 +35,8 @@ def test_each_format_marks_the_figures_of_a_new_cache(ganger):
     (row,) = csv.DictReader(ganger("report", "--by", "job", "-o", "csv").out.splitlines())
     assert (row["started"], row["at_least"]) == ("", "1")
     text = ganger("report", "--by", "job")
-    assert text.out.splitlines()[1].split()[5:9] == ["ended", ">=0", "35.1", ">=0s"]
-    assert "at least" in text.err
+    assert text.out.split("\n\n")[1].splitlines()[1].split()[5:9] == ["ended", ">=0", "35.1", ">=0s"]
+    assert "lower bounds" in text.err
     with serving(Path.cwd(), "--read-only") as server:
         page = server.client.get("/ui/report").raise_for_status().text
     assert "&gt;=0s</td>" in page

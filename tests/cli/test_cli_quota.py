@@ -37,4 +37,4 @@ def test_quota_truncates_the_job_list_unless_one_queue_is_named(ganger, folder):
         listed["items"].append({**waiting, "metadata": metadata})
     (folder / "many.json").write_text(json.dumps(listed))
     assert "and 3 more" in ganger("quota", "-f", "many.json").out
-    assert ganger("quota", "team-a", "-f", "many.json").out.count("waits") == 8
+    assert ganger("quota", "team-a", "-f", "many.json").out.count(" waiting  ") == 8

@@ -20,12 +20,12 @@ LENT = str(REPO / "examples" / "clusters" / "kueue-lent.json")
 
 def test_report_from_a_dump_warns_that_deleted_jobs_are_missing(ganger):
     printed = ganger("report", "-f", LENT, "--by", "queue")
-    assert [line.split()[:3] for line in printed.out.splitlines()[1:4]] == [
+    assert [line.split()[:3] for line in printed.out.split("\n\n")[1].splitlines()[1:4]] == [
         ["team-b", "1", "0"],
         ["team-a", "1", "1"],
         ["total", "2", "1"],
     ]
-    assert "deleted jobs and deleted Pods are missing" in printed.err
+    assert "Deleted jobs and Pods are not counted" in printed.err
 
 
 @pytest.mark.slow
@@ -81,7 +81,7 @@ def test_report_escapes_formulas_and_control_characters_in_names(name):
 
 
 def test_a_report_by_model_has_the_allocatable_gpu_hours(ganger):
-    header, first, *_ = ganger("report", "-f", LENT, "--by", "model").out.splitlines()
+    header, first, *_ = ganger("report", "-f", LENT, "--by", "model").out.split("\n\n")[1].splitlines()
     assert (header.split()[:: len(header.split()) - 1], first.split()[0]) == (
         ["MODEL", "ALLOCATABLE"],
         "(unknown)",

@@ -64,7 +64,7 @@ def test_a_redacted_list_has_the_cause_and_no_name(ganger, name):
     asked = (f"{job['kind']}/{job['namespace']}/{job['name']}", *source)
     result = ganger("reproduce", *asked, "--redact", "--deadline", "0")
     assert result.code == 0, result.err
-    assert "the deadline has passed" in result.err
+    assert "the search reached its deadline" in result.err
     assert not re.search(rf"\b(namespace: {job['namespace']}|{job['name']}|n1)\b", result.out)
     assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *asked)
 
@@ -77,7 +77,7 @@ def test_ctrl_c_prints_the_smallest_list_so_far(ganger, monkeypatch):
     monkeypatch.setattr(ProgressBar, "__call__", interrupt)
     result = ganger("reproduce", *LLAMA)
     assert result.code == 130
-    assert "interrupted: this is the smallest List so far" in result.err
+    assert "the search was interrupted" in result.err
     assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *LLAMA)
 
 
@@ -106,17 +106,17 @@ def test_a_gang_that_no_longer_waits_is_taken_at_its_last_rejection(ganger):
         reproduction = cluster.reproduce("bert")
         assert reproduction.dump == cluster.reproduce("bert", at=last.position).dump
     assert (
-        f"no longer waits, so ganger took its last rejection, at position {last.position} "
+        f"is no longer waiting, so ganger used its last rejection, at position {last.position} "
         in reproduction.notes[0]
     )
     result = ganger("reproduce", "default/bert", "-o", "json")
     assert json.loads(result.out) == reproduction.dump
     assert reproduction.notes[0] in result.err
-    assert "does not wait" in ganger("reproduce", "bert", "--at", "0s").err
+    assert "is not waiting" in ganger("reproduce", "bert", "--at", "0s").err
 
     ganger("delete", "pg/bert", "pod/bert-0", "pod/bert-1", "pod/bert-2")
     ganger("run", "--until-settled", "--virtual-time")
-    assert "was deleted, so ganger took its last rejection" in ganger("reproduce", "bert").err
+    assert "was deleted, so ganger used its last rejection" in ganger("reproduce", "bert").err
     apply_and_run(*gang)
     assert ganger("reproduce", "bert").code == 2, "the rejection is that of an earlier gang"
 
@@ -124,7 +124,7 @@ def test_a_gang_that_no_longer_waits_is_taken_at_its_last_rejection(ganger):
 def test_a_job_that_runs_has_nothing_to_reproduce(ganger):
     result = ganger("reproduce", "notebook-mei", "-f", LOG)
     assert (result.code, result.out) == (2, "")
-    assert "Pod research/notebook-mei does not wait" in result.err
+    assert "Pod research/notebook-mei is not waiting" in result.err
 
 
 def test_a_deleted_pod_has_nothing_to_reproduce(ganger):

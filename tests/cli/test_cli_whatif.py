@@ -75,9 +75,9 @@ def test_whatif_reports_podgroups_and_composites_falling_below_minimum(
 
     assert found.code == 1
     assert (
-        "CompositePodGroup/default/tree falls below its minimum: 1 of 2 groups is left, minGroupCount is 2\n"
-        "PodGroup/default/right falls below its minimum: 1 of 2 members is left, minCount is 2\n"
-    ) in found.out
+        "default/tree would fall below its minimum (minGroupCount 2), with 1 of 2 groups left\n"
+        "PodGroup default/right would fall below its minimum (minCount 2), with 1 of 2 members left\n"
+    ) in found.unwrapped
 
 
 def test_whatif_reports_pods_that_a_noexecute_taint_would_evict(
@@ -193,7 +193,7 @@ def test_whatif_on_a_dump_gives_the_waiting_reason_after_the_change(ganger: Gang
     )
     told = ganger("whatif", "--delete", "pod/one-0", "--from", "cluster.yaml")
     assert (
-        "\nStill waiting\n  PodGroup/default/gang: it needs 3 nodes with 8 nvidia.com/gpu free, 1 has that"
+        "\nStill waiting\n  PodGroup/default/gang: it needs 3 nodes with 8 nvidia.com/gpu free, and only 1"
         in told.out
     )
 

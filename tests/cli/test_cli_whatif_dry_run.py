@@ -18,7 +18,7 @@ from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.objects.build import node
 
-NOT_ASKED = "The API server was not asked"
+NOT_ASKED = "To have the API server check"
 RBAC = "rbac.authorization.k8s.io"
 
 

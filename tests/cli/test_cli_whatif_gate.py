@@ -57,7 +57,7 @@ def ask(ganger):
     ("manifests", "code", "first"),
     [
         pytest.param([job()], 0, "Job default/train would start", id="starts"),
-        pytest.param([job(pods=3)], 1, "Job default/train would not start: ", id="too large"),
+        pytest.param([job(pods=3)], 1, "Job default/train would not start right away: ", id="too large"),
         pytest.param([job(), job("b")], 0, "All 2 submitted jobs would start", id="both start"),
         pytest.param([job(), job("b", gpus=9)], 1, "1 of 2 submitted jobs would not start", id="one waits"),
         pytest.param([MODEL], 2, "Cannot tell whether Model default/owl would start: ", id="unknown"),
@@ -77,9 +77,9 @@ def test_whatif_reports_a_submitted_job_only_once(ask, pods):
     code, out, _ = ask([job(pods=pods)])
     assert code == 1
     assert out.count("default/train would") == 1
-    assert "\nNo other jobs affected\n" in out
+    assert ("\nNo other job would be affected\n" in out) == (pods == 1)
     assert "OBJECT" not in out
-    assert "Still waiting" not in out
+    assert "still be waiting" not in out
 
 
 @pytest.mark.parametrize(("gpus", "code"), [(8, 2), (9, 1)])
@@ -106,8 +106,8 @@ def test_require_start_exits_2_if_the_deadline_stops_the_simulation(ask):
 @pytest.mark.parametrize(
     ("manifest", "change"),
     [
-        pytest.param(job(pods=3), "in the manifest, set spec.parallelism to 2", id="size"),
-        pytest.param(job(suspend=True), "in the manifest, set spec.suspend to false", id="suspended"),
+        pytest.param(job(pods=3), "In the manifest, set spec.parallelism to 2", id="size"),
+        pytest.param(job(suspend=True), "In the manifest, set spec.suspend to false", id="suspended"),
         pytest.param(
             job(gpus=9), "in the template of Job train, if it can run with 8 nvidia.com/gpu", id="request"
         ),

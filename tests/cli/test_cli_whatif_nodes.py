@@ -56,11 +56,12 @@ def test_drain_moves_controlled_pods_and_leaves_daemonset_and_mirror_pods(ganger
 
     told = ganger(*ask, "--drain", "a")
     assert told.code == 1
-    assert told.out.startswith("The drain stops Pods of 2 jobs: 1 then waits, 1 loses Pods\n")
+    assert "Pod default/bare, which would then be gone for good" in told.unwrapped
+    assert "ReplicaSet default/web, which would then wait" in told.unwrapped
     assert "3 Pods    2 start on b, 1 waits" in told.out
-    assert "ReplicaSet/default/web waits: " in told.out
-    assert "kubectl drain needs --force: Pod/default/bare has no controller" in told.out
-    assert "2 DaemonSet or mirror Pods stay" in told.out
+    assert "ReplicaSet default/web would wait: " in told.out
+    assert "kubectl drain needs --force, because Pod default/bare has no controller" in told.out
+    assert "leave 2 DaemonSet or mirror Pods in place" in told.out
 
 
 @pytest.mark.parametrize(
@@ -89,7 +90,7 @@ def test_drain_blocked_by_a_pdb_succeeds_with_a_loosened_pdb(ganger, dump):
     dump(budget("web", labels=WEB, minAvailable=1), name="loose.json")
 
     assert "PodDisruptionBudget default/web does not allow" in refusal(ganger, *ask, "--drain", "a")
-    assert "The drain has not ended" in ganger(*ask, "--drain", "a", "--for", "1m").out
+    assert "The drain would not finish" in ganger(*ask, "--drain", "a", "--for", "1m").out
     assert "2 start on b" in ganger(*ask, "--drain", "a", "-f", "loose.json").out
 
 
@@ -105,14 +106,14 @@ def test_drain_reports_a_gang_falling_below_its_min_count(ganger, dump):
 
     told = ganger(*ask, "--drain", "node/a").out
     assert "1 starts on c" in told
-    assert "PodGroup/default/g falls below its minimum: 1 of 2 members is left" in told
+    assert "PodGroup default/g would fall below its minimum (minCount 2), with 1 of 2 members left" in told
     job = jobs_in(ganger(*ask, "--drain", "a", "--cordon", "c", "-o", "json"))["PodGroup/default/g"]
     assert (job["effect"], job["waiting"]) == ("waits", 1)
 
 
 def test_drain_evicts_the_pod_of_an_operators_daemon_set(ganger, dump):
     daemon = owned(running("agent"), "DaemonSet", "agent", "example.com/v1")
-    assert ganger(*dump(node("a"), daemon), "--drain", "a").out.startswith("The drain stops Pods of 1 job")
+    assert "interrupt DaemonSet default/agent" in ganger(*dump(node("a"), daemon), "--drain", "a").out
 
 
 @pytest.mark.parametrize("version", ["apps/v1", "example.com/v1"])
@@ -122,7 +123,7 @@ def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump, versio
     ask = dump(node("a", cpu="8", unschedulable=True), daemon, *waiting)
 
     told = ganger(*ask, "--add-nodes", "2", "--like", "a").out
-    assert told.startswith("1 of 1 jobs affected: 1 starts only in part\n")
+    assert told.startswith("Adding 2 nodes would let some Pods of ReplicaSet default/web start\n")
     assert "4 Pods Scheduled, on a-1, a-2" in told
     assert "web-" not in told.partition("Still waiting")[0]
 
@@ -138,7 +139,7 @@ def test_jobs_still_waiting_are_grouped_by_cause(ganger, dump):
     lines = ganger(*ask).unwrapped.partition("Still waiting\n")[2].splitlines()
     assert len(lines) == 5
     assert lines[0].startswith("  8 jobs, such as Pod/default/big-0: ")
-    assert lines[-1] == "  3 more jobs for other causes; --all-waiting lists them"
+    assert lines[-1] == "  3 more jobs with other causes (--all-waiting lists them)"
     assert ganger(*ask, "--all-waiting").out.partition("Still waiting\n")[2].count("Pod/default/") == 14
 
 

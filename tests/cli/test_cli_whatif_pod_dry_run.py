@@ -191,9 +191,9 @@ def test_policy_that_refuses_another_job_is_named_unless_a_dry_run_decides(ask, 
     server.post(events, event | {"lastTimestamp": metadata["creationTimestamp"]})
     try:
         unsent = ganger("whatif", "-f", "-", "--kubeconfig", str(config), stdin=yaml.safe_dump(job()))
-        assert "ValidatingAdmissionPolicy registry is refusing Job old" in unsent.unwrapped, unsent
+        assert "ValidatingAdmissionPolicy registry is rejecting Job old" in unsent.unwrapped, unsent
         sent = ask(job())
-        assert (sent.code, "is refusing" in sent.unwrapped) == (0, False), sent
+        assert (sent.code, "is rejecting" in sent.unwrapped) == (0, False), sent
     finally:
         server.client.delete(f"{jobs}/old", params={"propagationPolicy": "Background"})
         server.client.delete(f"{events}/old.1")

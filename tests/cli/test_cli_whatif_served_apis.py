@@ -211,7 +211,7 @@ def test_discovery_shows_whether_the_podgroup_api_is_on(ask, ganger, folder, has
 )
 def test_a_missing_crd_beside_the_job_is_a_doubt(ask, beside, kind):
     answer = ask([beside, PLAIN], server=34, listed=WITHOUT_GROUPS)
-    assert answer.startswith(f"cannot tell: it fits, but {beside['kind']}/default/train is of a kind that")
+    assert answer.startswith(f"cannot tell: it fits, but {beside['kind']} default/train is of a kind that")
     assert ask([beside, PLAIN], server=34, listed=[*WITHOUT_GROUPS, f"{beside['kind']}.{kind}"]) == "starts"
 
 

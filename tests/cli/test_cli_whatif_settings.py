@@ -34,9 +34,9 @@ def three_in_turn(folder: Path) -> MemoryCluster:
 
 def test_a_configuration_is_no_submitted_job(three_in_turn: MemoryCluster, ganger: Ganger) -> None:
     file = _write_configuration(podMaxBackoffSeconds=20)
-    assert ganger.out("whatif", "--config", file).startswith("No jobs affected\n")
+    assert "would not affect any job\n" in ganger.out("whatif", "--config", file)
     with serving(three_in_turn) as url:
-        assert ganger.out("whatif", "--config", file, "--server", url).startswith("No jobs affected\n")
+        assert "would not affect any job\n" in ganger.out("whatif", "--config", file, "--server", url)
     with open_cluster("ganger.db") as cluster:
         assert cluster.whatif(configuration=Path(file)).same
 
@@ -45,14 +45,14 @@ def test_require_start_judges_only_the_job_beside_a_configuration(folder: Path, 
     file = _write_configuration(ganger={"policy": "gpu"})
     question = "whatif", "--from", str(REPO / "examples/maintenance.yaml"), "--config", file
     result = ganger(*question, "-f", str(REPO / "examples/new-job.yaml"), "--require-start")
-    assert (result.code, result.out.splitlines()[0]) == (0, "Job research/sweep would start")
+    assert (result.code, result.out.partition(",")[0]) == (0, "Job research/sweep would start")
 
 
 def test_the_largest_shift_of_a_start_comes_first(three_in_turn: MemoryCluster, ganger: Ganger) -> None:
     result = ganger(*MORE_NODES)
-    assert result.out.startswith("2 of 3 jobs affected: 2 start up to 98m earlier\n")
+    assert "let Pod default/c and Pod default/b start up to 1h38m earlier\n" in result.out
     rows = [line.split()[:3] for line in result.out.splitlines() if line.startswith("Pod/")]
-    assert rows == [["Pod/default/c", "98m", "earlier"], ["Pod/default/b", "59m", "earlier"]]
+    assert rows == [["Pod/default/c", "1h38m", "earlier"], ["Pod/default/b", "59m", "earlier"]]
     with serving(three_in_turn) as url:
         assert ganger(*MORE_NODES, "--server", url) == result
 
@@ -62,9 +62,7 @@ def test_another_order_shows_which_job_gains_and_which_pays(
 ) -> None:
     file = _write_configuration(ganger={"policy": "gpu", "order": "smallest", "holdAfter": "10h"})
     question = "whatif", "--at", "1", "--config", file
-    assert ganger(*question).out.startswith(
-        "2 of 3 jobs affected: 1 starts 40m earlier, 1 starts 10m later\n"
-    )
+    assert "let Pod default/c start 40m earlier and delay Pod default/b by 10m" in ganger(*question).unwrapped
     jobs = json.loads(ganger(*question, "-o", "json").out)["jobs"]
     assert [(job["job"], job["effect"], job["startShiftUs"]) for job in jobs] == [
         ("Pod/default/b", "differs", 600 * SECOND),

@@ -1,4 +1,4 @@
-"""`whatif` on a saved cluster: with another policy, and with a fault of ganger."""
+"""`whatif` on a saved cluster: with another policy, and with a bug in ganger."""
 
 from ganger.cli.main import run
 from ganger.counterfactuals import search_budget
@@ -14,10 +14,10 @@ IMPOSSIBLE = [PodDeleted(key="asr/absent", uid="absent")]
 
 def test_config_applies_the_policy_gpu(ganger):
     question = "whatif", "-f", str(COPIES / "urgent.json"), "--from", str(COPIES / "victims-137.json.gz")
-    assert "long-0 ends" in ganger(*question).out
+    assert "preempt Pods of PodGroup default/long" in ganger(*question).out
     configured = ganger(*question, "--config", str(REPO / "examples/policy-gpu.yaml")).out
-    assert "scratch ends" in configured
-    assert "long-0" not in configured
+    assert "preempt Pod default/scratch" in configured
+    assert "default/long" not in configured
 
 
 def test_config_does_not_affect_a_gang_that_volcano_keeps_without_pods(ganger):
@@ -30,7 +30,7 @@ def test_impossible_event_in_a_search_is_shown_as_a_fault_of_ganger(ganger, monk
     monkeypatch.setattr(Trial, "run", lambda trial, *_: trial.apply_events(IMPOSSIBLE))
     result = ganger(*BLOCKED)
     assert result.code == 1
-    assert "failed with SimulationError, which is a fault of ganger" in result.unwrapped
+    assert "failed with SimulationError, which is a bug in ganger" in result.unwrapped
 
 
 def test_impossible_event_in_a_fork_does_not_blame_the_file(monkeypatch, capsys):

@@ -96,7 +96,7 @@ def test_saved_jobs_without_pods_run_from_their_start_to_their_completion(tmp_pa
     load = load_of_saved_jobs(tmp_path / "saved.json", "02:00", "03:00")
     assert [each.run_us // SECOND for job in load.jobs for each in job.pods] == [3600, 7200]
     assert (load.is_recorded, run(load).wait_seconds.max) == (False, 3600)
-    with pytest.raises(CannotPlan, match="no Job or Pod that has ended"):
+    with pytest.raises(CannotPlan, match="no Job or Pod that has finished"):
         load_of_saved_jobs(tmp_path / "idle.json")
 
 

@@ -344,7 +344,7 @@ def test_replay_rechecks_attempts_of_same_or_earlier_rules_but_not_later(schedul
     assert (replay(source).divergence is not None) == repeated
     result = replay(source, against_current=True)
     assert (result.divergence.scheduler, result.divergence.earlier_rules) == (scheduler, earlier)
-    assert ("Earlier rules" in str(replay_result_lines(result))) == earlier
+    assert ("under earlier rules" in str(replay_result_lines(result))) == earlier
 
 
 def test_replay_detects_event_with_same_fields_but_different_type():

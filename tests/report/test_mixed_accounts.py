@@ -162,8 +162,7 @@ def test_gpus_of_cordoned_or_not_ready_nodes_do_not_count_as_idle(sqlite_store):
     hours = report.gpu_hours
     assert (hours.idle_while_jobs_waited, hours.on_cordoned_nodes, hours.on_nodes_not_ready) == (2, 16, 32)
     assert summary_sentences(report)[-1] == (
-        "Of the cluster's GPU-hours, 32.0 were on nodes that were not ready, "
-        "and 16.0 were on nodes that were cordoned."
+        "32.0 GPU-hours were on nodes that were not ready, and 16.0 GPU-hours were on cordoned nodes."
     )
 
 

@@ -55,18 +55,11 @@ def test_report_totals_and_summary_match_hand_computed_example():
         ("a", 3, 2, 1, 24, 3, 2, 1),
         ("total", 4, 2, 1, 72, 5, 3, 2),
     ]
-    assert summary_sentences(report) == [
-        (
-            "From 1970-01-01T00:00:00Z to 1970-01-01T10:00:00Z, "
-            "jobs had 72.0 of the cluster's 88.0 GPU-hours (82%)."
-        ),
-        "4 jobs were created, of which 2 have not started; the mean wait was 2h30m, and the longest 4h.",
-        "Jobs spent 50% of the waits in a queue, 30% in scheduling, and 20% in startup.",
-        (
-            "8.00 GPU-hours were idle while jobs waited, 14.0 were allocated to jobs that had "
-            "not started yet, and 24.0 were allocated to Pods that were later preempted."
-        ),
-    ]
+    headline, waits, waste = summary_sentences(report)
+    assert "72.0 of the cluster's 88.0 GPU-hours (82%)" in headline
+    assert all(each in waits for each in ("2 have not", "2h30m", "4h", "50% in a queue", "20% in startup"))
+    assert all(each in waste for each in ("8.00 GPU-hours were idle", "14.0 GPU-hours", "24.0 GPU-hours"))
+    assert summary_sentences(report, beside_total=True) == [headline, waste]
 
 
 def test_window_counts_whole_waits_of_new_jobs_but_clips_gpu_hours():

@@ -170,7 +170,7 @@ def test_a_fragmented_real_cluster_stays_fragmented_and_rejects_the_job_again(ga
 def test_a_job_that_waits_for_quota_keeps_nodes_for_its_pods(ganger):
     reproduced(ganger, *TUNE, "-f", str(DATA / "reproduce/room.json.gz"))
     answer = why(ganger, *TUNE, "-f", "small.json")
-    assert f"After that it needs 2 nodes with 8 {GPU} free (pool=h200), 1 has that" in answer
+    assert f"After that it needs 2 nodes with 8 {GPU} free (pool=h200), and only 1" in answer
 
 
 @pytest.mark.slow(one_in=2)
@@ -211,13 +211,13 @@ def test_a_note_says_if_the_job_starts_once_terminating_pods_are_gone(ganger, si
 
 def test_a_note_says_what_apply_refuses(ganger):
     result = ganger("reproduce", "pod/a_b", "-f", saved(node("n", gpu=4), pod("a_b", gpu=8)))
-    assert "`ganger apply` refuses this List: Pod a_b: metadata.name: Invalid value" in result.err
+    assert "`ganger apply` rejects this List: Pod a_b: metadata.name: Invalid value" in result.err
 
 
 def test_a_note_names_a_further_cause_that_only_the_log_has(ganger):
     log = str(DATA / "stories/job-controller.jsonl.zst")
     result = ganger("reproduce", "job/ranks", "-f", log, "--at", "2026-12-30T14:39:55Z", "--deadline", "0")
-    assert "the List lacks scheduling.roomKept" in result.err
+    assert "the List does not have scheduling.roomKept" in result.err
 
 
 def test_apply_makes_pods_only_for_a_job_that_has_none_in_the_file(ganger):

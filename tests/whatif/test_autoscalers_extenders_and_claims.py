@@ -183,7 +183,7 @@ def test_lower_request_remedy_for_spark_mentions_operator_not_template(submit):
     (found,) = submit(cluster_of(), spark | {"metadata": {"name": "a", "namespace": "default"}})
     (lower,) = (each.change for each in found.would_help if each.kind == "lowerRequest")
     assert "template" not in lower
-    assert "with what its operator adds" in lower
+    assert "including what its operator adds" in lower
 
 
 def with_storage(*objects):

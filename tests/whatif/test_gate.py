@@ -125,7 +125,7 @@ def test_minimum_that_leaves_a_whole_role_without_a_node_is_no_start():
     roles = job["spec"]["mpiReplicaSpecs"]
     roles["Launcher"] = {"replicas": 1, "template": template_of(9)}
     job["spec"]["runPolicy"] = {"schedulingPolicy": {"minAvailable": 1}}
-    assert whatif_submit(CLUSTER, [job]).not_judged.endswith("but no Pod of launcher does")
+    assert whatif_submit(CLUSTER, [job]).not_judged.endswith("but no Pod of launcher fits")
 
 
 def test_job_for_another_controller_is_no_start():
@@ -154,7 +154,7 @@ STEPS = {"sparkConf": {"spark.kubernetes.executor.pod.featureSteps": "com.exampl
         ("RayJob.ray.io", "rayClusterSpec", {"entrypointNumGpus": 64}, "spec.entrypointNumGpus"),
         ("Job.batch.volcano.sh", "tasks", {"plugins": {"rack": [], "ssh": []}}, "spec.plugins.rack"),
         ("SparkApplication.sparkoperator.k8s.io", "driver", STEPS, "featureSteps in its sparkConf"),
-        ("PyTorchJob.kubeflow.org", "image", {"name": "main"}, "demands a container called pytorch"),
+        ("PyTorchJob.kubeflow.org", "image", {"name": "main"}, "requires a container called pytorch"),
         (
             "PyTorchJob.kubeflow.org",
             "pytorchReplicaSpecs",

@@ -43,8 +43,8 @@ def test_exit_code_is_2_if_the_deadline_leaves_only_next_runs_untested(ask, monk
 
 def test_deleted_namespace_ends_the_runs_of_its_idle_cron_jobs(ask):
     text = ask("--delete", "namespace/team").unwrapped
-    assert text.startswith("No jobs affected now. 1 job could not start again")
-    assert "The next run of CronJob/team/nightly could not start: Namespace team is deleted" in text
+    assert "keep CronJob team/nightly from starting again" in text
+    assert "The next run of CronJob team/nightly could not start: Namespace team would be deleted" in text
 
 
 @pytest.mark.parametrize(("span_s", "is_reached"), [(None, True), (60, True), (15, False)])

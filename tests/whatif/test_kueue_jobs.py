@@ -182,7 +182,7 @@ def test_later_status_of_a_cluster_queue_does_not_undo_its_change(sqlite_store):
 def test_answer_says_that_a_later_edit_replaces_the_change(sqlite_store):
     record = Record(sqlite_store, *kueue(0))
     record.at(5, cluster_queue(2))
-    note = f"The log edits or deletes ClusterQueue/birch at {_time(5)}, which ends its change"
+    note = f"The log edits or deletes ClusterQueue/birch at {_time(5)}, which overrides the simulated change"
     assert note in record.applying(cluster_queue(4)).assumed
     assert note not in record.applying(SECOND_NODE).assumed
 
@@ -201,7 +201,7 @@ def test_job_that_fits_alone_but_loses_the_quota_to_others_has_that_cause(sqlite
     jobs = [OnePodJob("a"), OnePodJob("b"), OnePodJob("c", "guest")]
     record = Record(sqlite_store, *queues, *(part for each in jobs for part in each.waiting()))
     assert still_waiting(record.applying(SECOND_NODE)) == {
-        "Job/default/c": "it waits its turn: other Workloads compete for the free quota"
+        "Job/default/c": "other Workloads would get the free quota first"
     }
 
 

@@ -188,7 +188,7 @@ def test_start_is_unknown_only_if_validity_depends_on_the_cluster(
 @pytest.mark.parametrize(
     ("node", "changes", "text"),
     [
-        ("n0", {}, "runs already, but KubeRay 1.7 would refuse this manifest: metadata.name"),
+        ("n0", {}, "is already running, but KubeRay 1.7 would reject this manifest: metadata.name"),
         ("n0", {f"{WORKER}.minReplicas": 3, f"{WORKER}.maxReplicas": 2}, "is invalid: spec.workerGroupSpecs"),
         (None, {}, "is invalid: metadata.name"),
     ],

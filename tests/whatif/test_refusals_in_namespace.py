@@ -1,4 +1,4 @@
-"""`whatif` names a policy or webhook that is refusing the Pods of another job in the namespace."""
+"""`whatif` names a policy or webhook that is rejecting the Pods of another job in the namespace."""
 
 import json
 
@@ -72,8 +72,8 @@ def mentions(answer):
 @pytest.mark.parametrize(
     ("message", "summary"),
     [
-        (DENIED, "ValidatingAdmissionPolicy costs is refusing Job old, and may refuse this job too"),
-        (HOOK_DENIES, "the webhook pods.example.com is refusing Job old, and may refuse this job too"),
+        (DENIED, "ValidatingAdmissionPolicy costs is rejecting Job old, and may reject this job too"),
+        (HOOK_DENIES, "the webhook pods.example.com is rejecting Job old, and may reject this job too"),
         (HOOK_DOWN, "the webhook pods.example.com is failing for Job old, and may fail for this job too"),
     ],
     ids=["policy", "webhook", "webhook that is down"],
@@ -83,6 +83,7 @@ def test_refusal_of_another_job_is_named_and_quoted(sqlite_store, message, summa
     assert (mentions(answer), answer.submitted[0].starts) == ([summary], True)
     text = " ".join(render_whatif(answer).plain.split())
     assert summary in text
+    assert f"would start, unless {summary.partition(' is ')[0]} rejects it" in text
     assert f'job-controller says: Error creating: pods "old-x" is forbidden: {message}' in text
     assert "team-b" not in repr(answer.submitted)
 
@@ -90,7 +91,7 @@ def test_refusal_of_another_job_is_named_and_quoted(sqlite_store, message, summa
 def test_policy_is_named_once_for_all_jobs_that_it_refuses(sqlite_store):
     answer = submit(sqlite_store, *refused_job(DENIED), *refused_job(DENIED, "older"))
     assert mentions(answer) == [
-        "ValidatingAdmissionPolicy costs is refusing Job old and 1 more job, and may refuse this job too"
+        "ValidatingAdmissionPolicy costs is rejecting Job old and 1 more job, and may reject this job too"
     ]
 
 
@@ -155,5 +156,5 @@ def test_refusal_in_a_status_does_not_age(sqlite_store):
     spark = thing("sparkoperator.k8s.io/v1beta2", "SparkApplication", "etl", spec, uid="etl")
     answer = submit(sqlite_store, spark | {"status": {"applicationState": state}}, after_s=7200)
     assert mentions(answer) == [
-        "ValidatingAdmissionPolicy costs is refusing SparkApplication etl, and may refuse this job too"
+        "ValidatingAdmissionPolicy costs is rejecting SparkApplication etl, and may reject this job too"
     ]

@@ -48,6 +48,6 @@ def test_eviction_beyond_the_backoff_limit_is_final(pods, spec, ends, tmp_path, 
     (preempting,) = (each for each in told["wouldHelp"] if each["kind"] == "raisePriority")
     assert ("ends Job low for good" in preempting["others"]) == preempting["loses"][0]["isFinal"] == ends
     drained = ganger("whatif", "--from", saved, "--drain", "n")[1]
-    assert ("Job/team/low fails for good" in drained) == ("not made again" in drained) == ends
-    assert ("then waits" in drained) != ends
-    assert ("fails for good" in ganger("whatif", "--from", saved, "--delete", "node/n")[1]) == ends
+    assert ("Job team/low would fail" in drained) == ("not recreated" in drained) == ends
+    assert ("would then wait" in drained) != ends
+    assert ("would fail" in ganger("whatif", "--from", saved, "--delete", "node/n")[1]) == ends

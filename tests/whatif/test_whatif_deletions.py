@@ -82,5 +82,5 @@ def test_a_job_that_gets_only_some_of_its_pods_starts_in_part(whatif):
         each["spec"].pop("nodeName")
         each["status"] = {"phase": "Pending"}
     told = whatif([small, old, new, *pods], "--delete", "job/team/old").out
-    assert "1 starts only in part" in told
+    assert "let some Pods of Job team/train start" in told
     assert "Still waiting" in told

@@ -96,12 +96,12 @@ def _preempted(store: Store, victim: Manifest, *listed: Manifest) -> Record:
 
 def test_extra_node_prevents_the_recorded_preemption(sqlite_store: Store) -> None:
     text = _preempted(sqlite_store, ETL).text(_add_node)
-    assert text.startswith("2 of 2 jobs affected: 1 starts 5s earlier, 1 is not preempted ")
-    assert "boss 5s earlier Scheduled after 5s, on n1 Scheduled immediately, on extra" in text
-    wrapped_row = "Job/default/job 1 Pod Deleted, 1 preempted by 1 Pod Scheduled, on n1 Pod/default/boss"
+    assert "let Pod default/boss start 5s earlier and save Job default/job from preemption" in text
+    assert "boss Scheduled after 5s, on n1 Scheduled immediately, on extra" in text
+    wrapped_row = "Job/default/job 1 Pod Deleted, 1 preempted by Pod/default/boss 1 Pod Scheduled, on n1"
     assert wrapped_row in text
-    assert "taken as unlimited: default/etl" in text
-    assert "not apply" not in text
+    assert "never finish: default/etl" in text
+    assert "makes impossible" not in text
 
 
 @pytest.mark.parametrize("name", ["etl", "etl-again"])
@@ -217,7 +217,7 @@ def test_job_that_starts_late_in_fork_is_deleted_only_after_it_ends(
     night.at(100, node("n2"))
     assert night.fork(_drop_node, 119)["a"] == "Running"
     assert night.fork(_drop_node, 120) == night.fork(_no_change, 30) == {}
-    assert "1 of 1 jobs affected" in night.text(_drop_node)
+    assert "would delay PodGroup default/g by" in night.text(_drop_node)
 
 
 def test_a_group_can_be_created_again_while_the_fork_still_has_it(sqlite_store: Store) -> None:
@@ -266,7 +266,7 @@ def test_pod_frees_its_node_on_time_in_changed_fork_while_other_fork_is_idle(sql
     night.run(first, 0, 60)
     night.run(ETL, 60, 80)
     night.run(train, 80, 90)
-    assert "train 60s earlier Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(
+    assert "train 1m earlier Scheduled after 1m20s, on n1 Scheduled after 20s, on extra" in night.text(
         _add_node
     )
 

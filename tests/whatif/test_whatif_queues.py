@@ -129,7 +129,7 @@ def test_text_output_names_the_admitted_and_the_preempted_job(whatif):
     _, out, _ = whatif("lent-no-reclaim", REMEDIES["lent-no-reclaim"])
     assert "would be preempted by Job n04/train (InCohortReclamation)" in out
     assert (
-        "Job n04/train would have quota of n04-h100 in ClusterQueue n04-a for 2 Pods\n  It would start" in out
+        "Job n04/train would get quota of n04-h100 in ClusterQueue n04-a for 2 Pods\n  It would start" in out
     )
 
 

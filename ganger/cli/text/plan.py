@@ -78,7 +78,8 @@ def render_plan(
     if plan.recorded is not None and same is not None:
         lines.append(_describe_simulated_vs_real(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
-    running = f", beside {plan.already_running} that were already running" if plan.already_running else ""
+    were = by_count(plan.already_running, "was", "were")
+    running = f", beside {plan.already_running} that {were} already running" if plan.already_running else ""
     counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
     lines.append(
         f"Each run simulates {count_noun(jobs, 'job')}{running}."

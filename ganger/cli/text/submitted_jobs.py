@@ -97,10 +97,10 @@ def _cause_rows(jobs: Sequence[SubmittedJob]) -> Iterator[_Row]:
     first = jobs[0]
     common = set.intersection(*({fact for each in job.findings for fact in each.clauses} for job in jobs))
     causes = _causes_of(first)
-    doubts = [each for each in first.findings if each.summary == first.not_judged]
+    doubts = [each for each in first.findings if first.not_judged in each.clauses]
     labelled = [("Because", each) for each in (*doubts[:1], *causes[:1])]
     labelled += (("After that", each) for each in causes[1:])
-    said = {first.cause}
+    said = {first.cause, *(each.summary for each in doubts[:1])}
     for label, finding in labelled:
         for fact in finding.clauses:
             if fact in common and fact not in said:
@@ -113,7 +113,7 @@ def _caveat_rows(jobs: Sequence[SubmittedJob]) -> Iterator[_Row]:
         yield "Warning", _for_some(warning, [job for job in jobs if warning in job.warnings], jobs)
     yield from (("Assumed", sentence) for job in jobs for sentence in job.assumed)
     for finding in (each for job in jobs for each in job.findings if _may_change_answer(each, job)):
-        if finding.summary != jobs[0].not_judged:
+        if jobs[0].not_judged not in finding.clauses:
             yield "Not checked", finding.summary
         if finding.said is not None:
             yield "Not checked", f"{finding.said.by} says: {finding.said.message}"

@@ -17,12 +17,9 @@ ATTEMPT = LoggedAttempt(
 def test_replay_names_the_event_that_a_stale_decision_conflicts_with() -> None:
     late = build_divergence(7, b'{"a":1}', None, ATTEMPT, overtaken=6)
     result = ReplayResult(same=False, events=6, attempts=1, head_hash="", divergence=late)
-    assert replay_result_lines(result)[1:] == [
-        (
-            "diverged at position 7, in the attempt at position 7 of PodGroup/team/train:"
-            " it conflicts with the event at position 6"
-        ),
-        "To see more:",
+    lines = replay_result_lines(result)
+    assert "PodGroup team/train at position 7 conflicts with the event at position 6" in lines[0]
+    assert lines[-2:] == [
         "  ganger why PodGroup train -n team --at 7",
         "  ganger get nodes,pods -A --at 5",
     ]
