@@ -169,14 +169,14 @@ def test_reused_name_counts_for_each_of_its_jobs(sqlite_store):
 def test_pod_without_a_group_has_the_cause_of_its_job():
     with ganger.open(DATA / "recordings/clusters/foreign/jobset/no-room-for-one.jsonl") as cluster:
         (item,) = cluster.rejections(explain=True).items
-    assert item.cause_text.startswith("JobSet train: its role workers needs room for 3 Pods")
+    assert item.cause_text.startswith("JobSet train: its role workers needs capacity for 3 Pods")
 
 
-def test_detail_names_the_node_that_cannot_be_used(sqlite_store):
+def test_cause_names_the_node_that_cannot_be_used(sqlite_store):
     members = [pod(name, cpu="8", group="g") for name in "ab"]
     record = Advising(sqlite_store, node("n1"), node("n2", unschedulable=True), group("g", 2), *members)
     record.see(*map(refused, members))
-    assert explained(record.cluster)[0].cause.detail == "n2 is cordoned"
+    assert "n2 is cordoned" in explained(record.cluster)[0].cause.summary
 
 
 def test_failed_check_is_named_and_spares_the_list(sqlite_store, monkeypatch):

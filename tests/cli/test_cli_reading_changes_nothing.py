@@ -1,5 +1,6 @@
 """Commands that only read leave a store as it is, also one of an older schema or in a read-only folder."""
 
+import json
 import os
 import shutil
 import sqlite3
@@ -104,7 +105,7 @@ def test_report_writes_its_cache_only_to_a_writable_up_to_date_store(revision, m
     before = contents(Path.cwd())
     Path("ganger.db").chmod(mode)
 
-    assert "2 jobs were created" in ganger("report").out
+    assert json.loads(ganger("report", "-o", "json").out)["total"]["jobs"] == 2
     assert (contents(Path.cwd()) != before) is is_changed
 
 
