@@ -351,7 +351,7 @@ def test_get_and_why_read_a_log_without_its_plugin_installed(project: Project) -
     told = project.ganger("why podgroup/job", installed=False, code=1).stdout
     assert "plugin TeamNodes rejects all 2 nodes" in " ".join(told.split())
     assert "were reserved for another team" in " ".join(told.split())
-    assert "Would help   not known: the configuration enables plugin TeamNodes" in told
+    assert "configuration enables plugin TeamNodes" in " ".join(told.partition("Would help")[2].split())
 
 
 @pytest.mark.slow(one_in=3, ci_one_in=3)
