@@ -324,7 +324,7 @@ def _describe_location(terms: Sequence[SelectorTerm]) -> str:
 def _obstacle_on_volume_nodes(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
     """Return a clause on why the Pod does not fit on the nodes that reach its volumes; empty if it does."""
     if not nodes.any():
-        return ClaimObstacle(", and the cluster has no such node")
+        return ClaimObstacle(", and the cluster has no node there")
     try:
         suitable = NodeSuitability(waiting.state, waiting.pod, waiting.now)
     except PluginError:  # a log can be read without the plugins that decided

@@ -179,7 +179,7 @@ def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
     has_read_all = {UNREAD_NODES, UNREAD_PODS, VOLUMES, RESOURCE_CLAIMS}.isdisjoint(doubt.not_judged)
     if opinion is None or not has_read_all or not _fits_with_no_specific_doubt(case):
         return finding
-    fit = (f"but {opinion.fitting_pods_text}, by the rules that ganger models",)
+    fit = (f"by the rules that ganger models, {opinion.fitting_pods_text}",)
     finding = replace(finding, clauses=(*finding.clauses, fit))
     if not reasons:
         return finding

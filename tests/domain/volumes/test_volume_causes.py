@@ -42,7 +42,7 @@ CASES: dict[str, list[Manifest]] = {
         *gang("x", "x", gpu=4),
     ],
     "is on node a1, where only 1 such Pod fits": [*disk("x", "a1"), *gang("x", "x", gpu=2)],
-    "is in zone c, and the cluster has no such node": [
+    "is in zone c, and the cluster has no node there": [
         with_metadata(volume("v"), labels={ZONE: "c"}),
         claim("x"),
         P,

@@ -193,8 +193,7 @@ def _rejected_pods_clause(case: Case, count: int | None, *, is_deferred: bool) -
     pods = describe_rejected_pods(case, count)
     if is_deferred:
         return (f"the API server would reject {pods}",)
-    they = "it" if count and case.job.wanted and min(count, case.job.wanted) == 1 else "they"
-    return (f"the API server rejects {pods}, so {they} cannot be created",)
+    return (f"{pods} cannot be created",)
 
 
 def describe_rejected_pods(case: Case, count: int | None = None) -> str:
