@@ -198,7 +198,7 @@ def _texts_to_show(told: object) -> Iterator[str]:
     elif isinstance(told, list):
         for each in told:
             yield from _texts_to_show(each)
-    elif isinstance(told, dict):
+    elif isinstance(told, dict) and not told.get("isNewJob"):  # the cause names a new job, not the changes
         for name, each in told.items():
             if name == "remains" and told["thenWaits"]:
                 continue  # the page says "then it waits"

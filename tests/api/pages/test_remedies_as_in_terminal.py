@@ -43,13 +43,16 @@ def _in_order(text: str, wanted: list[str]) -> list[str]:
 def _assert_same_remedies(page: str, why: Terminal, would_help: list[dict]) -> None:
     remedies = [each["change"] for each in would_help]
     section = page.partition("<h2>Would help</h2>")[2].partition("</section>")[0]
-    short, offered = why(), section.partition("<details")[0]
+    short, whole, offered = why(), why("--level", "2"), section.partition("<details")[0]
     assert _in_order(Page(offered).text, remedies) == _in_order(short, remedies) != []
-    assert set(_in_order(Page(section).text, remedies)) == set(_in_order(why("--level", "2"), remedies))
+    assert set(_in_order(Page(section).text, remedies)) == set(_in_order(whole, remedies))
 
     blocks = map(html.unescape, re.findall(r"<pre[^>]*>(.*?)</pre>", offered, re.DOTALL))
     commands = [line for block in blocks for line in block.splitlines() if line.startswith("kubectl ")]
-    assert commands == re.findall(r"^ +(kubectl .*)", short, re.MULTILINE)
+    printed = re.findall(r"^ +(kubectl .*)", short, re.MULTILINE)
+    assert commands[: len(printed)] == printed  # a full screen loses the commands of its last remedies
+    assert bool(commands) is bool(printed)
+    assert all(each in whole for each in commands)
 
 
 @pytest.mark.slow(one_in=2)

@@ -153,7 +153,7 @@ def test_report_links_a_deleted_podless_job_to_the_time_it_waited(api: Api) -> N
     api.clock.advance_to(record.clock.now() + HOUR)
     (link,) = (each for each in _page(api, "/ui/report").links if "/namespaces/" in each)
     assert "was deleted" in _page(api, link.partition("?")[0]).text
-    assert "Has not started: it waits for Kueue" in _page(api, link).text
+    assert "Has not started: it is suspended until Kueue admits it" in _page(api, link).text
 
 
 @pytest.mark.slow
