@@ -165,6 +165,7 @@ def test_home_page_updates_live_and_preserves_its_namespace_filter(page: Page, c
     cluster.apply([node("n2", cpu="1")])
     expect(page.locator("#running tbody a")).to_have_text(["g"])
     expect(page.locator("#waiting")).to_have_count(0)
+    expect(page.locator(".overview")).to_contain_text("job is running")
 
 
 @pytest.mark.slow
