@@ -38,7 +38,7 @@ def test_writes_to_a_recorded_cluster_return_403(api: Api, method: str, path: st
     headers = {"content-type": "application/merge-patch+json"} if method == "PATCH" else {}
     code, _, message = api.refused(method, path, json=body, headers=headers)
     assert (code, log.head().position) == (403, 3)
-    assert "is a record of a cluster that another scheduler runs" in message
+    assert "is a record of a cluster that another scheduler" in message
 
 
 def test_worker_started_before_the_recorder_schedules_nothing(api: Api) -> None:
@@ -61,5 +61,5 @@ def test_pages_and_queue_route_warn_of_a_recording_gap(api: Api) -> None:
         for at, times in ((before, 0), (record.cluster.position, during_gap)):
             text = api.client.get(path, params={"at": at}).raise_for_status().text
             assert text.count("the recorder did not run") == times, path
-    assert "None is known." in api.client.get("/ui/podgroups").text
+    assert "ganger knows of none." in api.client.get("/ui/podgroups").text
     assert "No job in namespace idle is known to wait." in api.client.get("/ui?namespace=idle").text

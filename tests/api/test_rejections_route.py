@@ -42,7 +42,7 @@ def test_page_has_readable_items_and_leads_to_the_next_page(api):
             "history": f"{GANGER_V1}/namespaces/default/pods/ours/history",
         }
     ]
-    assert "why -A --at" in page["notes"][-1]
+    assert page["notes"] == []
     last_page = api.get(f"{ROUTE}?limit=1&after={page['next']}")
     assert [each["gang"] for each in last_page["items"]] == ["Pod/lab/theirs"]
     assert last_page == api.get(f"{ROUTE}?object=po/theirs&namespace=lab&reason=too many pods")
@@ -73,7 +73,7 @@ def test_pruned_period_says_so(api, record):
     prune(record.cluster, theirs["position"] - 1)
     for query in ("", "by=reason", "since=1", f"since={ours['time']}"):
         assert "were pruned" in api.get(f"{ROUTE}?{query}")["notes"][0]
-    assert "pruned" not in api.get(f"{ROUTE}?since={theirs['time']}")["notes"][0]
+    assert api.get(f"{ROUTE}?since={theirs['time']}")["notes"] == []
     for until in (ours["position"], "1h"):
         code, _, message = api.refused("GET", f"{ROUTE}?until={until}")
         assert code == 410

@@ -71,7 +71,7 @@ def test_each_remedy_links_to_a_page_with_its_simulated_effects(api: Api, at: in
 @pytest.mark.slow
 def test_wait_remedy_has_no_whatif_link_and_changes_nothing(api: Api, at: int) -> None:
     page = Page(api.client.get(f"/ui{GANG}?at={at}").text)
-    assert "wait for the end of PodGroup first" in page.text
+    assert "wait for PodGroup first to finish" in page.text
     assert not any("waitForJobs" in link for link in page.links)
     path = f"{GANG}/whatif?at={at}&change=waitForJobs"
     tried = api.get(f"{GANGER_V1}{path}")

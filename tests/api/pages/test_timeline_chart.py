@@ -169,8 +169,8 @@ def test_chart_of_a_log_that_ended_long_ago_still_shows_each_change(api: Api, pa
         ("from=soon", 'from: Invalid value: "soon"'),
         ("from=-1s&to=-9s", "must not be before from, -1s"),
         ("resource=tpu", "no node has tpu"),
-        ("to=0001-01-01T00:00:00Z", "is after the period of the chart"),
-        ("from=9999-01-01T00:00:00Z&at=1", "is before the period of the chart"),
+        ("to=0001-01-01T00:00:00Z", "a time after the period of the chart"),
+        ("from=9999-01-01T00:00:00Z&at=1", "a time before the period of the chart"),
     ],
 )
 def test_invalid_chart_window_or_resource_gets_an_explanation(waited: Api, query: str, said: str) -> None:
