@@ -230,7 +230,8 @@ def test_unexpected_exception_prints_one_line_and_exits_2(folder: Path) -> None:
     assert (done.returncode, done.stdout) == (2, "")
     assert done.stderr == (
         "error: a bug in ganger: KeyError: 'x' (GANGER_TRACEBACK=1 shows where)."
-        " If `why` fails for a job, `ganger reproduce JOB --redact` prints a small file to attach to a bug report\n"
+        " If `why` fails for a job, `ganger reproduce JOB --redact` prints a small file"
+        " to attach to a bug report\n"
     )
 
 

@@ -34,7 +34,9 @@ def test_writing_commands_refuse_to_change_a_recorded_log(
     ganger: Ganger, recorded: EventLog, line: str
 ) -> None:
     before = recorded.head()
-    assert "'default' is a record of a cluster that another scheduler runs" in ganger.error(*line.split())
+    assert "'default' is a record of a cluster that another scheduler schedules" in ganger.error(
+        *line.split()
+    )
     assert recorded.head() == before
 
 
@@ -42,7 +44,7 @@ def test_fork_of_a_recorded_log_accepts_changes_but_rejects_a_recorder(
     ganger: Ganger, recorded: EventLog
 ) -> None:
     before, fork = recorded.head(), EventLog(recorded.store, "fork")
-    assert "1 of 1 jobs affected" in ganger("whatif", "-f", "node.json", "--save", "fork").out
+    assert "would let Pod default/p start" in ganger("whatif", "-f", "node.json", "--save", "fork").out
     assert cluster_of(fork).state.pods["default/p"].node == "n"
     assert ganger("--cluster", "fork", "delete", "pod", "p").code == 0
     assert recorded.head() == before

@@ -100,9 +100,11 @@ def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     (short,), (long,) = brief.pop("findings"), whole.pop("findings")
     assert whole | brief == whole
     assert short["summary"] == long["summary"]
-    (users,) = (each for each in long["clauses"] if each not in short["clauses"])
-    assert "is used by" in users
-    assert short["clauses"] == [each for each in long["clauses"] if each != users]
+    # Level 0 names the job in the way, and the default level also says how much it uses.
+    (in_the_way,) = set(short["clauses"]) - set(long["clauses"])
+    (users,) = set(long["clauses"]) - set(short["clauses"])
+    assert "trainer is in the way" in in_the_way
+    assert "is used by PodGroup trainer" in users
     assert whole["quorum"]["minCount"] == 2
 
 
@@ -251,8 +253,10 @@ def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ga
     assert (result.code, result.err) == (1, "")
     lines = result.out.splitlines()
     assert lines[:3] == [
-        "The decision about Pod default/a at position 4 came out differently in the replay,"
-        " in the event at position 5",
+        (
+            "The decision about Pod default/a at position 4 came out differently in the replay,"
+            " in the event at position 5"
+        ),
         "  FIELD   IN THE LOG   IN THE REPLAY",
         '  node    "n2"         "n1"',
     ]

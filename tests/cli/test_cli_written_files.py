@@ -163,8 +163,10 @@ def test_no_command_writes_over_a_store(
 
 def test_export_spares_a_new_key_and_an_input_with_its_temporary_name(ganger: Ganger) -> None:
     Path(".part-log").write_bytes(INCIDENT)
-    assert "is read" in ganger.error("log", "export", "-f", ".part-log", "log")
-    assert "is read" in ganger.error("log", "export", "-f", ".part-log", "--redact-key", "key", "./key")
+    assert "is also the input" in ganger.error("log", "export", "-f", ".part-log", "log")
+    assert "is also the input" in ganger.error(
+        "log", "export", "-f", ".part-log", "--redact-key", "key", "./key"
+    )
     assert Path(".part-log").read_bytes() == INCIDENT
 
 

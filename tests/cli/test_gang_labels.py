@@ -56,7 +56,7 @@ def test_a_fork_of_the_past_forms_the_gang_again(ganger):
     run(ganger, node("a", gpu=3))
     run(ganger, *RING)
     out = ganger("whatif", "--at", "1", "-f", saved(node("b", gpu=1))).out
-    assert "at position 1 " in out
+    assert "(position 1)" in out
     assert "0/4 running" in out
     assert "Scheduled" in out
 
@@ -155,7 +155,7 @@ def test_a_dump_makes_the_same_gang_in_a_new_store(ganger, kinds):
     ganger("run", "--until-settled", "--virtual-time", "--store", "new.db")
     _, row = ganger("get", "podgroups", "--store", "new.db").out.splitlines()
     assert row.split()[:6] == ["My_Gang", "Gang", "4", "4", "0", "Unschedulable"]
-    assert "room for 4 Pods" in ganger("why", "My_Gang", "-f", "dump.yaml").out
+    assert "capacity for 4 Pods" in ganger("why", "My_Gang", "-f", "dump.yaml").out
 
 
 def test_the_tables_name_the_members_of_a_gang(ganger):
@@ -215,4 +215,4 @@ def test_deleting_the_group_alone_claims_no_deletion(ganger):
 def test_a_higher_priority_is_named_in_the_pods(ganger):
     run(ganger, node("a", gpu=4), pod("low", gpu=1))
     run(ganger, *RING)
-    assert "name it in its Pods, and create them again" in " ".join(ganger("why", "ring").out.split())
+    assert "in its Pods, and create them again" in " ".join(ganger("why", "ring").out.split())

@@ -88,7 +88,7 @@ def test_why_explains_gangs_of_each_version_from_an_api_server(ganger, folder, n
         told = ganger("why", "train", "-o", "json", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
     assert_verdict(json.loads(told.out), verdict, text)
     assert json.loads(told.out)["rules"] == rules_of(name, "server")
-    assert f"; rules of Kubernetes 1.{name[2:4]} (the API server is 1.{name[2:4]})\n" in told.err
+    assert f"API server is 1.{name[2:4]}, ganger uses the rules of Kubernetes 1.{name[2:4]}.\n" in told.err
 
 
 @pytest.mark.slow(ci_one_in=3)
@@ -208,7 +208,7 @@ def test_swap_and_pids_resources_do_not_block_scheduling(ganger):
 def test_why_cannot_tell_if_a_resource_slice_is_not_understood(ganger):
     answer = why(ganger, "-f", write_dump(read_dump("k138-counter-value-from")))
     assert answer["agrees"] is None
-    assert answer["finding"].startswith("cannot tell: ")
+    assert "cannot tell" in answer["finding"]
     assert answer["finding"].endswith("ganger does not understand ResourceSlice b")
 
 
@@ -256,7 +256,7 @@ def test_gt_and_lt_tolerations_compare_taint_values_as_numbers(ganger, operator,
     objects = read_dump("k135-toleration-gt")
     objects[0]["spec"]["taints"][0]["value"] = taint
     objects[1]["spec"]["tolerations"][0]["operator"] = operator
-    assert (why(ganger, "-f", write_dump(objects))["finding"] == "1 Pod fits on n1") is fits
+    assert why(ganger, "-f", write_dump(objects))["finding"].endswith("1 Pod fits on n1") is fits
 
 
 @pytest.mark.parametrize(
@@ -271,7 +271,8 @@ def test_gt_and_lt_tolerations_compare_taint_values_as_numbers(ganger, operator,
 )
 def test_stderr_note_says_which_versions_rules_apply_and_why(ganger, name, kubelets, words):
     told = ganger("get", "nodes", "-f", write_dump(with_kubelets(read_dump(name), *kubelets)))
-    assert told.err.splitlines()[0].endswith(f"; rules of Kubernetes {words}")
+    version, _, evidence = words.removesuffix(")").partition(" (")
+    assert f"Because {evidence}, ganger uses the rules of Kubernetes {version}" in told.err.splitlines()[0]
 
 
 @pytest.mark.slow

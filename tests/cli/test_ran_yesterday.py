@@ -105,7 +105,7 @@ def test_page_and_story_name_the_whole_operation(ganger, folder):
         day.apply(manifests.group("g", 1), member)
         day.at("00:10")
     words = "3 nodes went from pool=train to pool=serving: n[0-2]"
-    line = f"{words} (from position {first}; undoing the part at position {first + 2} is enough)"
+    line = f"{words} (from position {first}; it is enough to undo position {first + 2})"
     (folder / "pool.jsonl").write_text(ganger.out("log", "export"))
     with serving(folder, "-f", "pool.jsonl") as server:
         page = Page(server.client.get("/ui/namespaces/default/podgroups/g").text)
@@ -150,9 +150,9 @@ def test_changes_has_one_answer_in_the_command_the_server_and_python(ganger, ser
     [
         ("--since 14:00", 1, "30  14:00  mei"),
         ("30", 1, "kubectl label node n2"),
-        ("--until 13:00", 0, "no harm found"),
+        ("--until 13:00", 0, "No harm found"),
         ("--since 18:00", 0, "Earlier changes"),
-        ("--deadline 0", 2, "no change was tested before the deadline"),
+        ("--deadline 0", 2, "No change was tested before the deadline"),
         ("30 --deadline 0", 2, "Not examined: The deadline"),
         ("999", 2, "999"),
     ],

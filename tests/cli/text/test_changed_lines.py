@@ -71,7 +71,7 @@ def test_short_answer_counts_the_changes_that_it_leaves_out(stuck):
 
 
 def test_limits_are_said_with_and_without_changes(stuck):
-    warning = f"ganger may have missed a change: {GAP}"
+    warning = f"ganger may have missed a change because {GAP}"
     assert f"Changed? {warning}" in printed(stuck, [], limits=(GAP,))
     assert f"(position 102) {warning}" in printed(stuck, [lost_label(2)], limits=(GAP,))
     assert warning in why_result_fields(replace(stuck, changes_limits=(GAP,)))["notes"]
