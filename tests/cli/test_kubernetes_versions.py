@@ -223,7 +223,7 @@ def test_node_cpu_used_by_dra_devices_is_counted_only_once(ganger, own, free):
     assert_verdict(
         why(ganger, "-f", write_dump(objects)),
         "Unschedulable",
-        f"it needs a node with 4 cpu free, none has that; n1 has only {free} cpu free",
+        f"it needs a node with 4 cpu free, and no eligible node has more than {free};",
     )
 
 
