@@ -62,4 +62,4 @@ def test_pages_and_queue_route_warn_of_a_recording_gap(api: Api) -> None:
             text = api.client.get(path, params={"at": at}).raise_for_status().text
             assert text.count("the recorder did not run") == times, path
     assert "ganger knows of none." in api.client.get("/ui/podgroups").text
-    assert "No job in namespace idle is known to wait." in api.client.get("/ui?namespace=idle").text
+    assert "No job in namespace idle is known to be waiting." in api.client.get("/ui?namespace=idle").text

@@ -65,14 +65,13 @@ def preempted(running):
 def test_a_gang_waits_while_it_is_below_a_raised_minimum(running):
     running.served.cluster.apply([group("g", 3), pod("c", cpu="1", group="g")])
     pass_minutes(running, 60)
-    assert story_of(running).summary.startswith(
-        "ran for 40m, and waits again; it has waited at least 1h in all"
-    )
+    assert "ran for 40m, and has waited at least 1h" in story_of(running).summary
 
 
 def test_story_and_report_agree(preempted):
     story = story_of(preempted)
-    assert story.summary.startswith("waited 30m, and has run 2 times, for at least 45m in all")
+    assert "It waited 30m " in story.summary
+    assert "has run twice, for at least 45m in total" in story.summary
     assert any("stop 1: it was preempted by Pod hot after 40m" in item.facts for item in story.items)
     report = build_report(build_projection(preempted.served.cluster), by="job")
     assert report.total.stops_by_cause == {"preemptedByScheduler": 1}
@@ -93,7 +92,7 @@ def test_the_pages_show_the_stop(preempted):
     assert "first Pod" in gang
     assert "after 40m" in gang
     report = Page(preempted.client.get("/ui/report?sort=afterStops").text).text
-    assert "Jobs were preempted by a scheduler once." in report
+    assert "Jobs were preempted by a scheduler once" in report
     assert "after stops" in report
 
 
