@@ -13,7 +13,7 @@ from support.running.observed import RECORDINGS
         pytest.param(
             "foreign/coscheduling/gang-lacks-gpus",
             ["why", "train", "--at", "2026-12-17T07:33:00Z"],
-            ["it fits now", "3 Pods fit on n1, n2, n3", "; ganger agreed at that time"],
+            ["it fits now", "3 Pods fit on n1, n2, n3", "(ganger agreed at that time)"],
             id="there is room since the refusal",
         ),
         pytest.param(
