@@ -371,7 +371,7 @@ def _search_new_node_kind(
     words = f" with {words}" if words else ""
     words += f" labelled {', '.join(f'{key}={value}' for key, value in labels.items())}" if labels else ""
     if any(daemons[name] for name in lacking):
-        words += ", which allows for DaemonSets"
+        words += ", including what DaemonSets take"
 
     def add_nodes_remedy(number: int) -> Remedy:
         names = list(islice(_unused_node_names(context, "new"), number))

@@ -32,10 +32,11 @@ def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluste
     assert after.findings[0].code == before.findings[0].code
     # `why` also says if the job only has to wait, but gives no outlook if the scheduler disagrees.
     shorter, longer = (before, after) if before.findings[0].agrees is False else (after, before)
-    part, whole = (each.findings[0].summary_with_standing for each in (shorter, longer))
+    assert shorter.findings[0].summary in longer.findings[0].summary
+    part, whole = (each.findings[0].standing or "" for each in (shorter, longer))
     if not job.is_gang and job.pods > 1 and before.findings[0].stage == "scheduling":
         # `why` counts the jobs ahead of such a Job's next Pod, and `whatif` those ahead of all its Pods.
-        part, whole = (re.sub(r",? behind (at least )?\d+ jobs?", "", each) for each in (part, whole))
+        part, whole = (re.sub(r" behind (at least )?\d+ jobs?", "", each) for each in (part, whole))
     assert part in whole
 
 

@@ -55,7 +55,7 @@ ABOUT_JOB = (
 )
 REPRODUCED_JOBS = 5
 """In a long log, `reproduce` takes seconds for each job."""
-INTERNAL_ERROR = re.compile(r"bug in ganger|fault of ganger|check failed|no event at|position \d+: ")
+INTERNAL_ERROR = re.compile(r"bug in ganger|check failed|no event at|position \d+: ")
 
 
 @pytest.fixture

@@ -245,7 +245,7 @@ def test_equal_node_is_not_advised_if_daemon_set_pods_leave_it_too_small():
     answered = ask_why(owned(server(1), agents), *job("train", 64, 2))
     assert default_advice(answered) == [
         "lower the request for cpu from 64 to 63 in the template of Job train, and submit it again (tested)",
-        "add a node with 65 cpu, which allows for DaemonSets (tested)",
+        "add a node with 65 cpu, including what DaemonSets take (tested)",
     ]
 
 

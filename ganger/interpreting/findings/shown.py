@@ -104,15 +104,6 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         """The clauses to show below the summary."""
         return tuple(clause for clause in self.clauses if clause != self.summary)
 
-    @property
-    def summary_with_standing(self) -> str:
-        return f"it {self.standing}; {self.summary}" if self.standing else self.summary
-
-    @property
-    def details(self) -> str:
-        """`text` without the standing."""
-        return self.text.removeprefix(f"it {self.standing}; ")
-
 
 class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
     """A job and the numbers of its Pods."""

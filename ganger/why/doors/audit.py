@@ -55,7 +55,7 @@ def search_for_changes(case: Case, findings: list[Finding]) -> Blame:
     except PluginError:
         return Blame(limits=("a plugin of the scheduler cannot be used",))
     if error := budget.failures.get("changes"):
-        return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
+        return Blame(limits=(f"the search failed with {error}, which is a bug in ganger",))
     return blame if CUT_SHORT in blame.limits else structs.replace(blame, limits=())
 
 

@@ -53,7 +53,7 @@ _ABOUT_CLUSTER = (
 _ABOUT_JOB = ("why --level 3", "history", "history --story")
 _PAGES = ("/ui", "/ui/nodes", "/ui/quota", "/ui/report", "/ui/decisions", "/metrics")
 _LINK_TO_SIMULATION = re.compile(r'href="(/ui/[^"]*/whatif\?change=[^"&]*)"')
-_INTERNAL_ERROR = re.compile(r"bug in ganger|fault of ganger|check failed|MemoryError|out of memory")
+_INTERNAL_ERROR = re.compile(r"bug in ganger|check failed|MemoryError|out of memory")
 
 
 class AskedCluster(NamedTuple):

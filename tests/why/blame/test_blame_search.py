@@ -97,8 +97,8 @@ def test_spread_that_fails_for_a_lost_label_does_not_name_the_skew(ask):
     versions = node("other", pool="serving", rack="a"), node("n0", rack="a"), node("n0")
     answer = ask(*versions, pods=1, made=1, topologySpreadConstraints=[spread])
     assert blamed(answer) == ["node n0 lost the label rack=a"]
-    assert "needs the label rack" in answer.findings[0].details
-    assert "may differ" not in answer.findings[0].details
+    assert "needs the label rack" in answer.findings[0].text
+    assert "may differ" not in answer.findings[0].text
 
 
 def test_job_that_only_waits_blames_nothing(ask):
