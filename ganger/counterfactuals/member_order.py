@@ -41,9 +41,7 @@ def search_member_reordering(context: SearchContext, prover: Prover) -> Iterator
         pods = [pod for pod in context.waiting_pods if pod.spec.shape == shape]
         candidate = Remedy(
             kind=Fix.REORDER,
-            phrase=(
-                f"recreate {format_pod_names(pods)}, so that the scheduler places them after the others",
-            ),
+            phrase=(f"recreate {format_pod_names(pods)}, so that the scheduler places the others first",),
             edits=(context.recreate_pods_edit(pods, leave_unchanged),),
             subjects=tuple(pod.subject for pod in pods),
         )

@@ -148,7 +148,7 @@ def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> 
         but = f"{root.kind} {root.name} has {root.preemption_policy}"
     runs = "" if first.node is None else f" on {first.node}" if len(alike) == 1 else " on nodes"
     summary = f"{count_noun(len(alike), 'Pod')} of the gang {by_count(len(alike), 'has', 'have')} {what}"
-    which = f"this concerns {format_pod_names(alike)}{runs}"
+    which = f"{by_count(len(alike), 'that is', 'these are')} {format_pod_names(alike)}{runs}"
     leaf = state.groups[str(first.group)]
     return RootCause(
         kind=CauseKind.MEMBERS,

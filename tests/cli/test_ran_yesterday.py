@@ -105,7 +105,7 @@ def test_page_and_story_name_the_whole_operation(ganger, folder):
         day.apply(manifests.group("g", 1), member)
         day.at("00:10")
     words = "3 nodes went from pool=train to pool=serving: n[0-2]"
-    line = f"{words} (from position {first}; it is enough to undo position {first + 2})"
+    line = f"{words} (from position {first}; undoing the part at position {first + 2} is enough)"
     (folder / "pool.jsonl").write_text(ganger.out("log", "export"))
     with serving(folder, "-f", "pool.jsonl") as server:
         page = Page(server.client.get("/ui/namespaces/default/podgroups/g").text)

@@ -182,7 +182,8 @@ def test_a_pointer_to_the_group_is_no_warning_beside_a_message_with_details(gang
     assert "parent pod group" not in shown.partition("Warnings")[2]
     assert "and 2 more: Unschedulable" not in shown
     assert of_group in shown
-    assert ("1 Too many pods" in shown) or NO_ROOM not in of_pods
+    is_second_message = bool(of_group) and level == "1"  # the short answer has the count in its place
+    assert ("1 Pod slot" if is_second_message else "1 Too many pods") in shown or NO_ROOM not in of_pods
 
 
 def test_a_pointer_to_the_group_is_quoted_if_the_scheduler_has_said_nothing_else(ganger):

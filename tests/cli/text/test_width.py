@@ -8,6 +8,7 @@ import re
 import struct
 import termios
 from collections import Counter
+from itertools import dropwhile
 
 import pytest
 from hypothesis import given
@@ -107,7 +108,7 @@ def test_output_of_store_commands_fits_narrow_screens(at_width, width):
 @pytest.mark.parametrize("command", [f"queue {INCIDENT}", f"report {LENT}"], ids=["queue", "report"])
 def test_narrow_table_names_its_omitted_columns_and_a_pipe_gets_all(ganger, at_width, command):
     def headers(text):
-        first, second, *_ = text.splitlines()
+        first, second, *_ = dropwhile(lambda line: not re.match(r"[A-Z]{2}", line), text.splitlines())
         has_header_below = re.fullmatch(r"    [A-Z ]+", second)
         return re.split(r"  +", first + second if has_header_below else first)
 

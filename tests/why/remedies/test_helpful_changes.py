@@ -229,7 +229,7 @@ CASES = [
         GANG,
         [
             "lower minCount to 1",
-            "recreate 2 Pods (trainer-0, trainer-1), so that the scheduler places them after the others",
+            "recreate 2 Pods (trainer-0, trainer-1), so that the scheduler places the others first",
         ],
         id="the order of members",
     ),

@@ -51,6 +51,10 @@ from ganger.why.checks.controller.creation_delays import expected_delay
 
 _MOST_ROLES: Final = 2
 
+_LONGEST_BACKOFF: Final = format_duration(LONGEST_JOB_BACKOFF_US)
+_BACKOFF_RULE: Final = f"job-controller waits up to {_LONGEST_BACKOFF} to replace"
+_BACKOFF: Final[Phrase] = (f"{_BACKOFF_RULE} Pods that were stopped",)
+
 
 class PodsNotCreatedCheck(Check):
     """The controller of a job has not made all Pods that it needs, and no other check knows why.
@@ -158,6 +162,9 @@ def _explain_missing_pods(case: Case, finding: Finding, creator: _Creator) -> Fi
         check = check_program_runs_remedy(case, controller)
         finding = with_operator_diagnosis(case, replace(finding, clauses=clauses, remedies=(check,)))
         return finding if finding.clauses else _without_known_cause(case, finding)
+    if _is_in_backoff_after_stop(case):
+        check = check_program_runs_remedy(case, controller, f"after {_LONGEST_BACKOFF}, ")
+        return replace(finding, status=Effect.WAITS, clauses=(*clauses, _BACKOFF), remedies=(check,))
     starting = ("it made progress in the last 5 minutes, so it is probably just starting",)
     check = check_program_runs_remedy(case, controller, remedy_prefix_unless_stalled(case))
     finding = replace(finding, status=Effect.WAITS, clauses=(*clauses, starting), remedies=(check,))
@@ -182,16 +189,23 @@ def _is_starting(case: Case) -> bool:
 def _without_known_cause(case: Case, finding: Finding) -> Finding:
     """A started Job may be in backoff for preempted Pods. Once these are gone, no object shows that."""
     clauses = (*finding.clauses, ("ganger found no cause in the objects that it read",))
-    jobs = (part.manifest or {} for part in case.job.parts if isinstance(part.reader, BatchJobReader))
-    if not any((each.get("status") or {}).get("startTime") for each in jobs):
+    if not _has_started_batch_job(case):
         return replace(finding, clauses=clauses)
-    longest = format_duration(LONGEST_JOB_BACKOFF_US)
-    backoff = (f"if Pods were preempted or deleted, job-controller waits up to {longest} to replace them",)
-    later = (replace(each, phrase=(f"after {longest}, ", *each.phrase)) for each in finding.remedies)
-    if any(case.now - stop.at <= LONGEST_JOB_BACKOFF_US for stop in case.stops.stops):
-        clauses = finding.clauses
-        backoff = (f"job-controller waits up to {longest} to replace Pods that were stopped",)
-    return replace(finding, clauses=(*clauses, backoff), remedies=tuple(later), is_unmodelled=True)
+    backoff = (*clauses, (f"if Pods were preempted or deleted, {_BACKOFF_RULE} them",))
+    if _is_in_backoff_after_stop(case):
+        backoff = (*finding.clauses, _BACKOFF)
+    later = (replace(each, phrase=(f"after {_LONGEST_BACKOFF}, ", *each.phrase)) for each in finding.remedies)
+    return replace(finding, clauses=backoff, remedies=tuple(later), is_unmodelled=True)
+
+
+def _has_started_batch_job(case: Case) -> bool:
+    jobs = (part.manifest or {} for part in case.job.parts if isinstance(part.reader, BatchJobReader))
+    return any((each.get("status") or {}).get("startTime") for each in jobs)
+
+
+def _is_in_backoff_after_stop(case: Case) -> bool:
+    stops = case.stops.stops if _has_started_batch_job(case) else ()
+    return any(case.now - stop.at <= LONGEST_JOB_BACKOFF_US for stop in stops)
 
 
 def _controller_progress_clauses(case: Case) -> list[Phrase]:
