@@ -39,8 +39,8 @@ def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: P
     words = " ".join(done.stdout.split())
     assert "319 jobs: 89 single Pods and 230 gangs. 230 of the gangs started." in done.stdout
     assert re.search(r"minCount \(\d+\) cannot be satisfied: \d+ scheduled, \d+ remaining", words)
-    assert "waits its turn, behind 3 jobs" in words
-    assert "Would help wait: PodGroup kalos-187, PodGroup kalos-190, PodGroup kalos-191 are ahead" in words
+    assert "is waiting behind 3 jobs" in words
+    assert "wait for PodGroup kalos-187, PodGroup kalos-190, PodGroup kalos-191, which are ahead" in words
     assert "add 96 nodes" in words
     assert "cannot start: CompositePodGroup wide-0 needs 9 nodes with 8 nvidia.com/gpu in one rack" in words
     assert "pretrain" not in words.partition("why compositepodgroup/wide")[2]
@@ -62,7 +62,7 @@ def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: P
     assert "kalos-" in ganger(tmp_path, "demo.db", "queue", "--at", opens_at)
 
     if SIZE == "full":  # each replay takes as long as the simulation
-        assert ganger(tmp_path, "demo.db", "replay").splitlines()[-1].startswith("same: ")
+        assert "each came out the same" in ganger(tmp_path, "demo.db", "replay")
         _check_redacted_export(tmp_path)
 
 
@@ -71,7 +71,6 @@ def _check_redacted_export(tmp_path: Path) -> None:
     ganger(tmp_path, "demo.db", "log", "export", "incident.jsonl.zst", "--redact")
     ganger(tmp_path, "elsewhere.db", "log", "import", "incident.jsonl.zst")
     assert ganger(tmp_path, "elsewhere.db", "log", "head").split()[0] == head
-    counted, *_, same = ganger(tmp_path, "elsewhere.db", "replay").splitlines()
-    assert re.search(r"[1-9]\d+ attempts decided again", counted)
-    assert same.startswith("same: ")
+    replayed = ganger(tmp_path, "elsewhere.db", "replay")
+    assert re.match(r"ganger repeated [1-9][\d,]+ scheduling decisions, and each came out the same", replayed)
     assert "kalos" not in ganger(tmp_path, "elsewhere.db", "get", "podgroups,nodes", "-A")

@@ -42,9 +42,9 @@ def test_quickstart_commands_exit_with_documented_codes(told: list[CommandResult
 
 
 REFUSED = [
-    "is Unschedulable",
+    "(Unschedulable)",
     "minCount (3) cannot be satisfied: 2 scheduled, 0 remaining",
-    "3 Pods of 2 nvidia.com/gpu, and its nodes have room for 2",
+    "3 Pods with 2 nvidia.com/gpu each, and only 2 fit",
 ]
 DETAILS = [
     "0/2 nodes are available: 2 Insufficient nvidia.com/gpu.",
@@ -63,9 +63,9 @@ DETAILS = [
             13, ["attempt 1: Unschedulable", "attempt 2: Scheduled", "bound to gpu-3"], id="history"
         ),
         pytest.param(10, REFUSED, id="as it was"),
-        pytest.param(14, ["3 Pods of 2 nvidia.com/gpu, and its nodes have room for 2"], id="the story"),
+        pytest.param(14, ["3 Pods with 2 nvidia.com/gpu each, and only 2 fit"], id="the story"),
         pytest.param(17, REFUSED, id="as it was, after its deletion"),
-        pytest.param(19, ["same"], id="decided again"),
+        pytest.param(19, ["each came out the same"], id="decided again"),
     ],
 )
 def test_quickstart_command_output_contains_documented_phrases(

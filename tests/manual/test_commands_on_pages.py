@@ -64,7 +64,9 @@ def expected_exit_code(command, shown):
     if "    error: " in shown:
         return 2
     if command.startswith("ganger changes "):
-        return int(" effect: " in shown)
+        return int(
+            any(not effect.endswith("if submitted again") for effect in re.findall(" effect: .*", shown))
+        )
     ends_with_question = re.search(r"ganger (why|whatif) [^|;&]*$", command)
     return 1 if ends_with_question and " is Scheduled" not in shown else 0
 

@@ -11,7 +11,7 @@ from support.paths import REPO
 from support.stores.waiting import wait_for
 
 PAGE = REPO / "docs" / "record.md"
-WHY = "ganger why llm | head -4"
+WHY = "ganger why llm | head -3"
 
 
 def test_the_record_explains_a_waiting_gang(tmp_path, monkeypatch, golden_block):
