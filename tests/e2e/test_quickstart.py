@@ -42,7 +42,7 @@ def test_quickstart_commands_exit_with_documented_codes(told: list[CommandResult
 
 
 REFUSED = [
-    "(Unschedulable)",
+    "Unschedulable",
     "minCount (3) cannot be satisfied: 2 scheduled, 0 remaining",
     "3 Pods with 2 nvidia.com/gpu each, and only 2 fit",
 ]
