@@ -116,7 +116,7 @@ def _still_waited_at_record_end(load: Load, job: LoadJob, wait_us: int) -> bool:
 # 2. The run meets the goal, but the record missed it. The model would then approve of what is known to fail.
 # 3. One wait is more than twice the other, and they differ by more than half the goal's limit. Against real
 #    control planes, means are off by far less than a factor of 2, but a p95 can be off by more
-#    (performance.md). A difference that is small beside the limit decides little.
+#    (docs/internals/benchmarks.md). A difference that is small beside the limit decides little.
 #
 # In cases 2 and 3, a difference of a few seconds is not far: a run does not resolve it.
 

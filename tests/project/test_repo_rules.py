@@ -28,6 +28,7 @@ PAGES = sorted(
         *(REPO / f"{name}.md" for name in ("README", "CONTRIBUTING", "CHANGELOG", "SECURITY")),
         *(REPO / "docs").glob("*.md"),
         *(REPO / "docs" / "reference").glob("*.md"),
+        *(REPO / "docs" / "internals").glob("*.md"),
         *DECISIONS,
         REPO / "tests" / "README.md",
     ]
