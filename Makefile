@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo demo-cluster test pytest test-all test-nodes image lint format bench soak docs pictures lock clean force
+.PHONY: help demo demo-cluster test pytest test-all test-nodes image lint format bench soak docs site pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -29,7 +29,7 @@ COMPILE := .venv/bin/uv pip compile --quiet --upgrade --universal --fork-strateg
 help: ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' Makefile | expand -t 21
 
-demo: .venv/runtime ## run the trace of a real GPU cluster, and ask why a gang had to wait
+demo: .venv/runtime ## audit and replay a rejection, in the trace of a real GPU cluster
 	@$(VENV_PYTHON) -m examples.demo
 
 demo-cluster: .venv/dev ## run two Jobs on a real control plane, with kube-scheduler and with ganger
@@ -85,6 +85,11 @@ soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills 
 docs: .venv/dev ## write the generated parts of the manual, and the outputs of its examples
 	$(VENV_PYTHON) -m pytest tests/manual -k 'not stateful_test' --rewrite-golden $(ARGS)
 
+site: .venv/site ## build the manual as a web site in build/site; a broken link fails the build
+	@rm -rf build/site build/doctrees # Sphinx would not check the links of an unchanged page again
+	$(VENV_PYTHON) -m sphinx --quiet --fail-on-warning --conf-dir docs/site --doctree-dir build/doctrees . build/site
+	@echo 'Open build/site/index.html in a browser.'
+
 pictures: .venv/dev ## take the pictures of the web page for the docs; needs Chromium
 	@PYTHONPATH=tests $(VENV_PYTHON) -m support.pages.pictures
 
@@ -92,6 +97,8 @@ lock: .venv/lock ## move the lock files to the newest that pyproject.toml allows
 	$(COMPILE) pyproject.toml --group dev --output-file requirements/dev.lock
 	$(COMPILE) pyproject.toml --group build --constraint requirements/dev.lock \
 		--output-file requirements/runtime.lock
+	$(COMPILE) --group pyproject.toml:site --constraint requirements/dev.lock \
+		--output-file requirements/site.lock
 	$(COMPILE) --group pyproject.toml:lock --output-file requirements/lock.lock
 
 clean: ## remove what set-up and tools have made
@@ -117,20 +124,25 @@ endif
 	"$$found" -m venv --clear .venv
 	@pwd -P > $@
 
+# --no-compile: the demo imports only a part of these packages, and Python compiles that part on import.
 .venv/runtime: .venv/place requirements/runtime.lock pyproject.toml setup.py
-	@$(INSTALL) --require-hashes --requirement requirements/runtime.lock
+	@$(INSTALL) --no-compile --require-hashes --requirement requirements/runtime.lock
 	@PYTHONWARNINGS=ignore $(INSTALL) --no-build-isolation --editable .
-	@$(VENV_PYTHON) -m compileall -q ganger/*/ # pip compiles all that it installs, but not what is editable
 	@touch $@
 
 # --no-compile: most modules of these tools are never imported.
 .venv/dev: .venv/runtime requirements/dev.lock
 	@$(INSTALL) --no-compile --require-hashes --requirement requirements/dev.lock
+	@$(VENV_PYTHON) -m compileall -q ganger/*/ # once, or else each process of the tests would
 	@touch $@
 
 # Compiles the tests once, which else each worker would do. If that fails, the run of the tests says why.
 .venv/collected: .venv/dev
 	@$(VENV_PYTHON) -m pytest --collect-only >/dev/null 2>&1 || true
+	@touch $@
+
+.venv/site: .venv/runtime requirements/site.lock
+	@$(INSTALL) --no-compile --require-hashes --requirement requirements/site.lock
 	@touch $@
 
 .venv/lock: .venv/place requirements/lock.lock

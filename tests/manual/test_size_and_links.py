@@ -11,12 +11,13 @@ SHIPPED_FOLDERS = ("api", "deploy", "domain", "examples", "ganger", "migrations"
 
 
 @pytest.mark.parametrize(
-    "page", [each for each in GUIDE if each.name != "architecture.md"], ids=lambda page: page.name
+    "page",
+    [each for each in GUIDE if each.name not in ("README.md", "architecture.md")],
+    ids=lambda page: page.name,
 )
-def test_guide_page_begins_with_an_example(page):
-    text = page.read_text(encoding="utf-8")
-    introduction, _ = re.split(r"^(?:    [$>] |```python)", text, maxsplit=1, flags=re.MULTILINE)
-    assert len(introduction.split()) <= 120
+def test_guide_page_shows_an_example_before_its_second_section(page):
+    opening = "".join(re.split(r"^## ", page.read_text(encoding="utf-8"), flags=re.MULTILINE)[:2])
+    assert re.search(r"^(?:    [$>] |```\w)", opening, flags=re.MULTILINE)
 
 
 def test_the_architecture_opens_with_the_code_and_the_test_of_each_part():

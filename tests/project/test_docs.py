@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+import ganger
+import ganger.testing
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.profile import (
     Weights,
@@ -38,7 +40,8 @@ def test_documented_cli_role_grants_list_and_watch_on_needed_resources() -> None
 @pytest.mark.parametrize(
     ("index", "pattern"),
     [
-        ("README.md", "docs/*.md"),
+        ("docs/README.md", "[a-z]*.md"),
+        ("docs/internals/README.md", "[a-z]*.md"),
         ("docs/reference/README.md", "[a-z]*.md"),
         ("docs/decisions/README.md", "0*.md"),
     ],
@@ -48,6 +51,31 @@ def test_an_index_links_to_every_page(index: str, pattern: str) -> None:
     pages = [page.relative_to(folder).as_posix() for page in folder.glob(pattern)]
     assert pages
     assert [page for page in pages if f"]({page})" not in text] == []
+
+
+def test_the_contents_and_the_site_have_the_same_sections_and_pages() -> None:
+    _, *parts = re.split(r"^## (.*)$", (DOCS / "README.md").read_text(encoding="utf-8"), flags=re.MULTILINE)
+    contents = {
+        section: [
+            (DOCS / link).resolve() for link in re.findall(r"^\| \[.*?\]\((.*?)\)", table, re.MULTILINE)
+        ]
+        for section, table in zip(parts[::2], parts[1::2], strict=True)
+    }
+    navigation = {
+        section["caption"]: [
+            REPO / f"{entry['file']}.md"
+            for entry in section["entries"]
+            if entry["file"] not in ("docs/README", "docs/site/python-api")
+        ]
+        for section in yaml.safe_load((DOCS / "site/toc.yml").read_text(encoding="utf-8"))["subtrees"]
+    }
+    assert list(contents.items()) == list(navigation.items())
+
+
+def test_the_site_has_the_signature_of_every_public_python_name() -> None:
+    page = (DOCS / "site/python-api.rst").read_text(encoding="utf-8")
+    listed = re.findall(r"^\.\. (?:auto\w+|data):: (\w+)", page, flags=re.MULTILINE)
+    assert {"open", *ganger.__all__, *ganger.testing.__all__} - set(listed) == set()
 
 
 def test_every_markdown_section_link_has_an_existing_anchor() -> None:

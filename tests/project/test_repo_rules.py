@@ -191,6 +191,7 @@ def _requirements(lock: str) -> list[Requirement]:
         "runtime": project["project"]["dependencies"] + groups["build"],
         "dev": project["project"]["dependencies"] + groups["build"] + groups["test"] + groups["bench"],
         "lock": groups["lock"],
+        "site": groups["site"],
     }
     return [Requirement(text) for text in wanted[lock]]
 
@@ -213,7 +214,7 @@ def test_lock_is_all_pins_with_hashes(lock: Path) -> None:
 
 def test_make_lets_pip_resolve_nothing() -> None:
     """Otherwise a new release on the index can break the set-up, whatever the lock files say."""
-    command = ["make", "--dry-run", "--always-make", ".venv/dev", ".venv/lock"]
+    command = ["make", "--dry-run", "--always-make", ".venv/dev", ".venv/lock", ".venv/site"]
     printed = subprocess.run(command, cwd=REPO, capture_output=True, text=True, check=True).stdout
     installations = [line for line in printed.splitlines() if "pip install" in line]
     assert len(installations) > len(LOCKS)
@@ -223,3 +224,17 @@ def test_make_lets_pip_resolve_nothing() -> None:
 def test_runtime_and_dev_lock_files_pin_the_same_versions() -> None:
     runtime, dev = _pins(REPO / "requirements" / "runtime.lock"), _pins(REPO / "requirements" / "dev.lock")
     assert {name: dev.get(name) for name in runtime} == runtime
+
+
+def test_the_site_changes_no_version_that_the_tests_use() -> None:
+    """Both lock files are installed into one .venv."""
+    site, dev = _pins(REPO / "requirements" / "site.lock"), _pins(REPO / "requirements" / "dev.lock")
+    assert [name for name in site.keys() & dev.keys() if site[name] != dev[name]] == []
+
+
+def test_only_make_site_installs_the_generator() -> None:
+    command = ["make", "--dry-run", "--always-make", "demo", "pytest", "lint", "docs"]
+    printed = subprocess.run(command, cwd=REPO, capture_output=True, text=True, check=True).stdout
+    assert "dev.lock" in printed
+    assert "site.lock" not in printed
+    assert "sphinx" not in _pins(REPO / "requirements" / "dev.lock")
