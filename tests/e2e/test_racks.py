@@ -19,7 +19,11 @@ def told(tmp_path_factory: pytest.TempPathFactory) -> list[CommandResult]:
 
 def test_racks_example_commands_exit_with_documented_codes(told: list[CommandResult]) -> None:
     noes = [each.command for each in told if each.code != 0]
-    assert noes == ["ganger why compositepodgroup/wide --level 2", "ganger why podgroup/wide-0-workers"]
+    assert noes == [
+        "ganger why compositepodgroup/wide",
+        "ganger why compositepodgroup/wide --level 2",
+        "ganger why podgroup/wide-0-workers",
+    ]
     assert {each.code for each in told} == {0, 1}
 
 
@@ -47,3 +51,15 @@ def test_why_of_too_wide_composite_names_child_group_resource_and_rack(told: lis
     assert [what for what in (leaf, resource, domain) if not re.search(what, why.output)] == []
     (of_leaf,) = [each for each in told if each.command == "ganger why podgroup/wide-0-workers"]
     assert not_printed(of_leaf, "wide-0-workers") == []
+
+
+def test_pretrain_runs_and_the_short_answer_for_wide_names_only_the_racks(told: list[CommandResult]) -> None:
+    by_command = {each.command: each for each in told}
+    assert re.search(r"(?m)^pretrain +Gang +2 +3 +3 +3 ", by_command["ganger get compositepodgroups"].output)
+    why = by_command["ganger why compositepodgroup/wide"]
+    cause = "cannot start: CompositePodGroup wide-0 needs 9 nodes with 8 nvidia.com/gpu in one rack"
+    assert (
+        not_printed(why, "CompositePodGroup default/wide", cause, "Would help add a node to each of 2 racks")
+        == []
+    )
+    assert "pretrain" not in why.output
