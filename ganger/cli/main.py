@@ -43,8 +43,16 @@ _GC_THRESHOLD = 200_000
 _ESCAPE_ERROR_HANDLER = "ganger.escaped"
 
 HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
-    "Ask about a real cluster": {
+    "Schedule, audit and replay a gang": {
+        "serve": "Serve the HTTP API and the web page of a store, and schedule its simulated clusters.",
+        "apply": "Create or update objects of a simulated cluster from manifests.",
+        "get": "Print objects as a table, JSON or YAML.",
+        "history": "Print all events and scheduling attempts of an object.",
+        "rejections": "List the rejections of gangs and Pods with their causes, or count them.",
+        "replay": "Repeat every scheduling decision of a log and compare the results.",
         "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
+    },
+    "Ask about a real cluster": {
         "report": "Print who used the GPUs, who waited and why, and how many GPUs were idle meanwhile.",
         "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and which jobs use it.",
         "queue": "Print the scheduling queue, in the order of the next attempts.",
@@ -62,21 +70,15 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
         "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
     },
     "Look into a store": {
-        "history": "Print all events and scheduling attempts of an object.",
-        "rejections": "List the rejections of gangs and Pods with their causes, or count them.",
         "changes": "List the changes of a period that affected a job or its next run.",
         "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
         "diff": "Print what changed between two points in time.",
-        "get": "Print objects as a table, JSON or YAML.",
         "describe": "Print an object in detail, with its Events and recent history.",
-        "replay": "Repeat every scheduling decision of a log and compare the results.",
-        "serve": "Serve the HTTP API and the web page of a store, and schedule its simulated clusters.",
         "config": "Show or set the scheduler configuration.",
         "log": "Verify, export, import or prune the event log, or print its head.",
         "db": "Back up or restore the store, show its size, show or upgrade its schema.",
     },
     "Change a simulated cluster": {
-        "apply": "Create or update objects of a simulated cluster from manifests.",
         "delete": "Delete objects of a simulated cluster, by name or by manifests.",
         "run": "Schedule the Pods of a simulated cluster, without an HTTP API.",
         "simulate": "Run a trace of jobs on a new simulated cluster, and keep its log in the store.",
@@ -185,7 +187,9 @@ class LazyCommands(click.Group):
 @click.version_option(VERSION, message="ganger %(version)s", help="Print the version.")
 @click.pass_context
 def ganger(context: click.Context, store: str, cluster: str) -> None:
-    """Explain why a gang of Kubernetes Pods did not start, and what would start it.
+    """Schedule gangs of Kubernetes Pods, log every decision, and explain why a gang did not start.
+
+    Start a server with a simulated cluster: ganger serve
 
     Ask about a job in your own cluster: ganger why JOB --context NAME
 

@@ -29,7 +29,7 @@ GANGS = {
     "slow-to-end": "prod/chat-serving",
     "too-few-gpus": "research/llama-pretrain",
 }
-PAGES_THAT_LOOK = ("README.md", "docs/audit.md", "examples/incidents/README.md", "examples/demo.py")
+PAGES_THAT_LOOK = ("docs/audit.md", "examples/incidents/README.md", "examples/demo.py")
 
 
 def server_recipes():

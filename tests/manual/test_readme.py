@@ -3,30 +3,34 @@
 `make test-all` also runs them on the lowest versions that pyproject.toml allows, which pip downloads.
 """
 
-import json
 import os
 import re
 import shutil
 import socket
 import subprocess
 import sys
+import time
 import tomllib
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
+import httpx2
 import pytest
 
+from ganger.cli.main import HELP_SECTIONS
 from support.commands.forking import search_path
-from support.commands.walkthrough import python_blocks
+from support.commands.serving import TIMEOUT_S
 from support.paths import REPO
-from support.suite.golden import GoldenBlock
 from support.suite.rounds import rounds
 
 README = REPO / "README.md"
 TEXT = README.read_text(encoding="utf-8")
 BLOCKS = [re.sub(r"(?m)^    ", "", block) for block in re.findall(r"(?<=\n\n)(?:    .*\n|\n(?=    ))+", TEXT)]
-SET_UP, AUDIT, STATEFUL = (block for block in BLOCKS if not block.startswith("$ "))
-"""SET_UP is not run here: test_wheel.py installs a clone, and test_demo.py runs the demo."""
-SHOWN = [block.splitlines()[0] for block in BLOCKS if block.startswith("$ ")]
+CLONE, INSTALL, SERVE, STATEFUL = (block for block in BLOCKS if not block.startswith("$ "))
+"""CLONE and INSTALL are not run here: test_wheel.py installs a clone, and test_demo.py runs the demo."""
+STORY = re.findall(r"(?m)^\$ ((?:.*\\\n)*.+)\n((?:(?!\$ ).+\n)*)", "\n".join(BLOCKS))
+"""Each command that is printed with its output. In an output, `…` stands for one word."""
 
 
 @pytest.fixture(scope="session", params=rounds(["locked"], full=["locked", "lowest"]))
@@ -44,12 +48,21 @@ def venv(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     return folder
 
 
-def run(script: str, folder: Path, venv: Path) -> subprocess.CompletedProcess[str]:
-    (folder / "examples").symlink_to(REPO / "examples")
+def _environment(folder: Path, venv: Path) -> dict[str, str]:
     path = search_path() if venv == Path(sys.prefix) else f"{venv}/bin:{os.environ['PATH']}"
-    environment = {"HOME": str(folder), "PATH": path, "TZ": "UTC"}
+    return {"HOME": str(folder), "PATH": path, "TZ": "UTC"}
+
+
+def run(script: str, folder: Path, venv: Path) -> subprocess.CompletedProcess[str]:
+    if not (folder / "examples").exists():
+        (folder / "examples").symlink_to(REPO / "examples")
     return subprocess.run(
-        ["bash", "-c", script], cwd=folder, env=environment, capture_output=True, text=True, check=False
+        ["bash", "-c", script],
+        cwd=folder,
+        env=_environment(folder, venv),
+        capture_output=True,
+        text=True,
+        check=False,
     )
 
 
@@ -58,44 +71,59 @@ def _free_port() -> str:
         return str(free.getsockname()[1])
 
 
-@pytest.mark.parametrize("line", SHOWN, ids=lambda line: line.partition("ganger ")[2].split()[0])
-def test_readme_output_blocks_match_actual_command_output(
-    line: str, tmp_path: Path, venv: Path, golden_block: GoldenBlock
-) -> None:
-    done = run(line.removeprefix("$ "), tmp_path, venv)
+def _wait_for(url: str, text: str) -> None:
+    """Wait until a page of the server has this text. A reader takes longer to type the next command."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while time.monotonic() < deadline:
+        with suppress(httpx2.TransportError):
+            if text in httpx2.get(url, timeout=TIMEOUT_S, trust_env=False).text:
+                return
+        time.sleep(0.1)
+    pytest.fail(f"{url} does not have {text!r}")
 
-    assert done.returncode == (1 if " why " in line and "|" not in line else 0), done.stderr
-    golden_block(README, line, done.stdout)
+
+@contextmanager
+def _server_of_readme(folder: Path, venv: Path) -> Iterator[str]:
+    """Run the README's server on a free port, and yield that port."""
+    port = _free_port()
+    # A fork would not get the signal that is sent to its stand-in.
+    command = f"exec {venv}/bin/{SERVE.strip().removesuffix(' &')} --port {port}"
+    with subprocess.Popen(["bash", "-c", command], cwd=folder, env=_environment(folder, venv)) as server:
+        try:
+            _wait_for(f"http://localhost:{port}/readyz", "ok")
+            yield port
+        finally:
+            server.terminate()
+    assert server.returncode == 0
+
+
+def _words(text: str) -> list[list[str]]:
+    return [line.split() for line in text.splitlines()]
 
 
 @pytest.mark.slow
-def test_readme_audit_snippet_prints_the_wait_that_it_shows(tmp_path: Path, venv: Path) -> None:
-    port = _free_port()
-    # A fork would not get the signal that the shell sends to its stand-in.
-    done = run(f"PATH={venv}/bin:$PATH\n{AUDIT.replace('8470', port)}kill $!; wait $!", tmp_path, venv)
+@pytest.mark.skipif(not (shutil.which("curl") and shutil.which("jq")), reason="it needs curl and jq")
+def test_readme_story_prints_what_it_shows(tmp_path: Path, venv: Path) -> None:
+    assert len(STORY) == TEXT.count("\n    $ ")
+    with _server_of_readme(tmp_path, venv) as port:
+        for command, shown in STORY:
+            done = run(f"set -o pipefail\n{command.replace('8470', port)}", tmp_path, venv)
 
-    assert done.returncode == 0, done.stderr
-    wait = json.loads(done.stdout)["items"][-1]
-    (shown,) = map(json.loads, re.findall(r"(?s)```json\n(.*?)```", TEXT))
-    assert shown.items() <= wait.items()
-    assert wait["type"] == "GroupAttempted"
-    assert wait["message"] == "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
-    assert len(AUDIT.splitlines()) == 2
+            assert done.returncode == (1 if command.startswith("ganger why ") else 0), done.stderr
+            if "…" in shown:  # the widths of a table's columns vary with what was left out
+                pattern = r"\n".join(" +".join(map(re.escape, line)) for line in _words(shown))
+                assert re.fullmatch(pattern.replace("…", r"\S+") + r"\n", done.stdout), done.stdout
+            else:
+                assert done.stdout == shown
+            _wait_for(f"http://localhost:{port}/ganger/v1/log", "GroupAttempted")
 
-
-@pytest.mark.slow
-def test_readme_ui_command_serves_its_file(tmp_path: Path, venv: Path) -> None:
-    (command,) = re.findall(r"`(ganger ui.*?)`", TEXT)
-    port = _free_port()
-    fetch = f"curl -s --retry 9 --retry-connrefused localhost:{port}/ui"
-    script = f"PATH={venv}/bin:$PATH\n{command} --no-browser --port {port} &\n{fetch}; kill $!; wait $!"
-
-    assert "nightly" in run(script, tmp_path, venv).stdout
+        (page,) = re.findall(r"`(http://localhost:8470/\S+)`", TEXT)
+        _wait_for(page.replace("8470", port), "train")
 
 
 @pytest.mark.slow
 def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path) -> None:
-    """`venv` stands in for the one that SET_UP installs."""
+    """`venv` stands in for the one that INSTALL creates."""
     (command,) = STATEFUL.splitlines()
     script = command.split()[-1]
     (tmp_path / script).parent.mkdir()
@@ -107,9 +135,8 @@ def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path
 
 
 @pytest.mark.slow
-def test_readme_thorough_stateful_test_shows_its_progress_and_passes(tmp_path: Path, venv: Path) -> None:
-    (script,) = re.findall(r"`python (examples/\S+)`", TEXT)
-    _copy_machine(REPO / script, tmp_path / "machine.py")
+def test_thorough_stateful_test_shows_its_progress_and_passes(tmp_path: Path, venv: Path) -> None:
+    _copy_machine(REPO / "examples/any_order.py", tmp_path / "machine.py")
 
     done = run("python machine.py", tmp_path, venv)
 
@@ -125,13 +152,13 @@ def _copy_machine(source: Path, target: Path) -> None:
 
 
 @pytest.mark.slow
-def test_readme_python_example_prints_what_its_comments_say(tmp_path: Path, venv: Path) -> None:
-    (example,) = python_blocks(README)
-    (tmp_path / "example.py").write_text(example)
+def test_ui_serves_an_example_file(tmp_path: Path, venv: Path) -> None:
+    port = _free_port()
+    command = f"ganger ui -f examples/incidents/ran-yesterday.jsonl --no-browser --port {port}"
+    fetch = f"curl -s --retry 9 --retry-connrefused localhost:{port}/ui"
+    script = f"PATH={venv}/bin:$PATH\n{command} &\n{fetch}; kill $!; wait $!"
 
-    done = run("python example.py", tmp_path, venv)
-
-    assert done.stdout.splitlines() == re.findall(r"  # (.*)", example), done.stderr
+    assert "nightly" in run(script, tmp_path, venv).stdout
 
 
 @pytest.mark.slow
@@ -142,4 +169,11 @@ def test_mistyped_command_gets_a_suggestion(tmp_path: Path, venv: Path) -> None:
 
 
 def test_readme_opens_with_setup_commands() -> None:
-    assert all(line in TEXT.partition("\n## ")[0] for line in SET_UP.splitlines())
+    assert all(line in TEXT.partition("\n## ")[0] for line in (CLONE + INSTALL).splitlines())
+
+
+def test_help_lists_the_commands_of_the_story_first() -> None:
+    story = SERVE + "\n".join(command for command, _ in STORY)
+    first_section, *_ = HELP_SECTIONS.values()
+
+    assert set(re.findall(r"\bganger (\w+)", story)) <= set(first_section)

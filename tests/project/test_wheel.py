@@ -158,11 +158,11 @@ def _run_python(python: Path, project: Path, *arguments: str) -> str:
 
 
 def _check_why_command(python: Path, project: Path) -> None:
-    """The installed command answers the question of the README."""
+    """The installed command explains a gang in a saved cluster."""
     command = [python.with_name("ganger"), "why", "llm", "-f", REPO / "examples/clusters/native.json"]
     run = subprocess.run(command, cwd=project, env={}, capture_output=True, text=True, check=False)
     assert run.returncode == 1, run.stderr
-    assert "PodGroup default/llm is Unschedulable" in run.stdout, run.stderr
+    assert "PodGroup default/llm cannot start" in run.stdout, run.stderr
     assert "lower minCount to 2" in run.stdout
 
 
@@ -172,8 +172,13 @@ def test_ganger_why_works_when_installed_from_the_wheel(installed: Path, project
 
 def test_the_python_examples_run_from_the_wheel(installed: Path, project: Path) -> None:
     shutil.copytree(REPO / "examples/incidents", project / "examples/incidents")
-    (example,) = python_blocks(REPO / "README.md")
-    assert _run_python(installed, project, "-c", example).split() == re.findall(r"# (\w+)", example)
+    example = (
+        "import ganger\n"
+        "with ganger.open('examples/incidents/too-few-gpus.jsonl') as cluster:\n"
+        "    print(cluster.why('llama-pretrain').verdict)\n"
+        "    print(cluster.whatif(add_nodes={'a100-1': 2}).jobs[0].effect)\n"
+    )
+    assert _run_python(installed, project, "-c", example).split() == ["Unschedulable", "starts"]
     (example,) = python_blocks(REPO / "docs/python.md")
     first, attempt, *_, last = _run_python(installed, project, "-c", example).splitlines()
     assert (first.split()[0], attempt, last) == ("Unschedulable", "33 unschedulable", "True")
