@@ -34,6 +34,9 @@ NEED_A_SERVER = (
     "operate.md",
     "monitor.md",
     "access.md",
+    "serve.md",
+    "postgresql.md",
+    "uninstall.md",
 )
 """Other tests run the commands of these pages."""
 PAGES = [
@@ -67,7 +70,7 @@ def expected_exit_code(command, shown):
         return int(
             any(not effect.endswith("if submitted again") for effect in re.findall(" effect: .*", shown))
         )
-    ends_with_question = re.search(r"ganger (why|whatif) [^|;&]*$", command)
+    ends_with_question = re.search(r"ganger (why|whatif|diff) [^|;&]*$", command)
     return 1 if ends_with_question and " is Scheduled" not in shown else 0
 
 

@@ -1,10 +1,11 @@
-"""The `$ commands` of access.md, operate.md and schedule.md work, the last two on a real control plane.
+"""The `$ commands` of the pages for operators work, on a real control plane or PostgreSQL if they need one.
 
 No image is built and no kubelet runs. In place of a rollout, the commands of the installed Deployments
 run here, with the tokens of their service accounts and an SQLite store.
 """
 
 import json
+import os
 import re
 import shlex
 import shutil
@@ -26,6 +27,7 @@ from support.commands.forking import Forked, search_path
 from support.commands.serving import GANGER, TIMEOUT_S
 from support.paths import REPO
 
+LIST_RIGHTS_AND_LEASES = "kubectl get clusterroles,clusterrolebindings,roles,rolebindings,leases -A -o name"
 needs_helm = pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not installed")
 
 
@@ -34,20 +36,33 @@ class Terminal(ExitStack):
 
     def __init__(self, page, folder, server=None):
         super().__init__()
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self._port = str(free.getsockname()[1])
-        self._text = (REPO / "docs" / page).read_text(encoding="utf-8").replace("8470", self._port)
+        with socket.create_server(("127.0.0.1", 0)) as free, socket.create_server(("127.0.0.1", 0)) as other:
+            self._port, self._second_port = (str(each.getsockname()[1]) for each in (free, other))
+        self._replacements = {"8470": self._port, "8480": self._second_port}
         self._folder, self._server, self._started = folder, server, []
         self._environment = {"HOME": str(folder), "PATH": search_path(), "PYTHONPATH": str(REPO)}
         self._environment["KUBECONFIG"] = str(folder / "admin.kubeconfig")
         for name in ("deploy", "examples"):
             (folder / name).symlink_to(REPO / name)
+        self.open(page)
+
+    def open(self, page):
+        """Go on with `page`, and save the files that it names."""
+        self._text = (REPO / "docs" / page).read_text(encoding="utf-8")
         for name, content in re.findall(r"```yaml\n# (\S+)\n(.*?)```", self._text, re.DOTALL):
-            (folder / name).write_text(content)
+            (self._folder / name).write_text(content)
+
+    def use_postgres(self, postgres):
+        """Let psql and the page's store reach `postgres`, which listens only on a socket in its folder."""
+        self._environment |= {"PGHOST": str(postgres.folder), "PGUSER": "postgres"}
+        self._environment["PATH"] += f"{os.pathsep}{postgres.programs}"
+        self._replacements["@localhost/"] = "@/"
 
     def follow(self, heading):
         """Run the commands of a section, and compare the outputs that it shows."""
-        steps = COMMAND_AND_OUTPUT.findall(self._text.partition(f"# {heading}\n")[2].partition("\n## ")[0])
+        section = self._text.partition(f"# {heading}\n")[2].partition("\n##")[0]
+        section = re.sub("|".join(self._replacements), lambda old: self._replacements[old[0]], section)
+        steps = COMMAND_AND_OUTPUT.findall(section)
         assert steps, heading
         for command, shown in steps:
             if command.startswith("docker ") or " port-forward " in command:
@@ -56,10 +71,13 @@ class Terminal(ExitStack):
                 self._start_deployments()
             elif command.endswith("&"):
                 self._start(shlex.split(command)[1:-1])
-            elif command == "kill $!":
-                self._stop_last()
+            elif command in ("kill $!", "kill %1"):
+                self._stop(self._started.pop(-1 if command == "kill $!" else 0))
             elif command.startswith("export "):
-                self._environment |= re.findall(r"(GANGER_\w+)=(.*)", self.run(f"{command}; env"))
+                exported = self.run(f"{command}; env")
+                self._environment |= re.findall(
+                    r"^(GANGER_\w+|KUBECONFIG|PGPASSWORD)=(.*)", exported, re.MULTILINE
+                )
             elif shown:
                 self._expect(command, dedent(shown))
             else:
@@ -110,9 +128,9 @@ class Terminal(ExitStack):
         self.callback(self.enter_context(process).kill)
         self._started.append(process)
 
-    def _stop_last(self):
-        self._started[-1].terminate()
-        assert self._started.pop().wait(TIMEOUT_S) == 0
+    def _stop(self, process):
+        process.terminate()
+        assert process.wait(TIMEOUT_S) == 0
 
     def _items(self, path):
         return self._server.client.get(path).raise_for_status().json()["items"]
@@ -134,6 +152,10 @@ def test_operate_page_leads_from_an_empty_cluster_to_the_answer_for_a_team(tmp_p
         terminal.run("kubectl create namespace team-a")
         terminal.follow("Install")
         terminal.follow("Let users in")
+        terminal.open("uninstall.md")
+        terminal.follow("With Helm")
+        terminal.follow("Remove the users' rights")
+        assert "ganger" not in terminal.run(LIST_RIGHTS_AND_LEASES)
 
 
 @needs_assets
@@ -148,7 +170,42 @@ def test_schedule_page_leads_from_a_trial_to_a_running_gang_and_uninstalls(tmp_p
         terminal.follow("Try it")
         terminal.add_node("gpu-2", gpus=1)
         terminal.follow("Install")
-        terminal.follow("Uninstall")
+        terminal.open("uninstall.md")
+        terminal.follow("Move the jobs to another scheduler")
+        terminal.follow("With Helm")
+        terminal.follow("Delete the scheduler's Lease")
+        assert "ganger" not in terminal.run(LIST_RIGHTS_AND_LEASES)
+
+
+@needs_assets
+@pytest.mark.slow
+def test_uninstall_page_removes_all_that_kustomize_installed(tmp_path):
+    with (
+        shared_api_server(tmp_path, controllers="namespace,pvc-protection") as server,
+        Terminal("uninstall.md", tmp_path, server) as terminal,
+    ):
+        (tmp_path / "my-ganger").mkdir()
+        (tmp_path / "my-ganger/kustomization.yaml").write_text("resources: [../deploy/sqlite]")
+        assert "persistentvolumeclaim/" in terminal.run("kubectl apply -k my-ganger")
+        terminal.follow("With kustomize")
+        assert "ganger" not in terminal.run(f"{LIST_RIGHTS_AND_LEASES}; kubectl get namespaces,pvc -A")
+        terminal.follow("Delete the namespace")
+
+
+@needs_assets
+def test_serve_page_lets_kubectl_run_two_gangs(tmp_path):
+    with Terminal("serve.md", tmp_path) as terminal:
+        for heading in ("Start the server", "Point kubectl at the server", "Submit a Job", "Stop the server"):
+            terminal.follow(heading)
+
+
+def test_postgresql_page_leads_to_a_takeover_and_the_database_can_be_deleted(tmp_path, postgres):
+    with Terminal("postgresql.md", tmp_path) as terminal:
+        terminal.use_postgres(postgres)
+        for heading in ("Create the database", "Start two servers", "Stop one of them"):
+            terminal.follow(heading)
+        terminal.open("uninstall.md")
+        terminal.follow("Delete the data")
 
 
 def test_schedule_page_shows_the_job_that_it_applies():
