@@ -37,7 +37,7 @@ RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/surface.txt"))
 each_release = pytest.mark.parametrize("release", RELEASES)
 
 MOVED = {"store.engine:open_store": "ganger.store.engine:open_store"}
-"""Names that cannot be forwarded. docs/reference/stability.md has the upgrade step."""
+"""Names that cannot be forwarded. docs/upgrade.md has the upgrade step."""
 
 NEVER_SERVED = re.compile(
     r".*/whatif .*\.evicted\[\]\.(attemptPosition|because|by|message|position|preemption)\b"
