@@ -1,7 +1,7 @@
 """Scenario files: steps with expected results, run through the real program.
 
 Each scenario has its own stream, and uses admission, log, reducer and worker in virtual time. The format is
-described in tests/data/scenarios/conformance/README.md.
+described in docs/reference/testing.md.
 """
 
 import re

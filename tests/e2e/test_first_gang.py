@@ -116,6 +116,19 @@ def test_audit_doc_matches_output_of_its_commands_and_its_query(check, tmp_path,
     golden_block(AUDIT, "position|entity", "\n".join(f"{position}|{entity}" for position, entity in rows))
 
 
+def test_a_gang_of_ones_own_can_be_audited_as_the_audit_doc_says(tmp_path):
+    section = AUDIT.read_text().partition("## Audit a gang of your own")[2]
+    manifests, script, *_ = re.findall(r"^```\w+\n(.*?)^```$", section, re.DOTALL | re.MULTILINE)
+    (tmp_path / "mine.yaml").write_text(manifests)
+    environment = {"HOME": str(tmp_path), "PATH": search_path()}
+    subprocess.run(["bash", "-ec", script], cwd=tmp_path, env=environment, check=True)
+    with serving(tmp_path, "--read-only", store="mine.db") as server:
+        last = server.get(f"{GANGER_V1}/namespaces/default/podgroups/train/history")["items"][-1]["event"]
+        (count,) = server.get(f"{GANGER_V1}/rejections?since=12h&by=cause")["items"]
+    assert (last["type"], last["payload"]["outcome"]) == ("GroupAttempted", "unschedulable")
+    assert (count["name"], count["stuck"]) == ("scheduling.resources", 1)
+
+
 def test_deleted_gang_can_be_audited_as_the_audit_doc_says(check, tmp_path):
     check(AUDIT, IMPORT, {})
     objects = ["pod/llama-pretrain-0", "pod/llama-pretrain-1", "podgroup/llama-pretrain"]
