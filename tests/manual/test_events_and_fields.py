@@ -86,7 +86,7 @@ def test_events_page_is_current(golden_page):
 def test_each_command_with_json_or_csv_output_has_a_section():
     flags = "\n".join(surface.commands(command_line))
     assert set(re.findall(r"flag ganger (.+) -o=json", flags)) == set(ANSWERS)
-    assert re.findall(r"flag ganger (.+) -o=csv", flags) == ["report", "rejections"]
+    assert set(re.findall(r"flag ganger (.+) -o=csv", flags)) == {"report", "rejections"}
 
 
 def struct_text(name, schemas, section):
