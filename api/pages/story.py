@@ -40,7 +40,7 @@ async def render_story_part(
         texts = " ".join(item.text for item in story.items)
         return {
             "story": story,
-            "opening": story.opening_lines(job),
+            "opening": story.opening_lines(job, page.names.title(job.subject)),
             "after": after,
             "named": [each for each, _ in seen if Ref.parse(each).key in texts],
             "rivals": shown,

@@ -88,7 +88,7 @@ def binding_failed() -> MemoryLog:
 
 
 REFUSAL = f"minCount (4) cannot be satisfied: 3 scheduled, 0 remaining, pod group preemption: {NO_VICTIMS}"
-RETRIED = "retried when a suitable node is added, or {usage} freed"
+RETRIED = "retried when a suitable node appears, or {usage} freed"
 SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
 
 

@@ -52,7 +52,7 @@ def test_the_wait_of_a_gang_begins_with_its_job(tmp_path):
 def test_the_wait_after_an_eviction_does_not_include_the_run(tmp_path):
     with observed(tmp_path, with_gang("preempted", "batch")) as cluster:
         summary = build_story_page(Excerpt(cluster, GANG)).summary
-        assert summary == "has waited at least 1s (the last of 2 with this name)"
+        assert summary.splitlines()[-1] == "It has waited at least 1s. It is the last of 2 with this name"
 
 
 def test_the_wait_of_an_earlier_job_is_a_life_of_its_own(tmp_path):

@@ -224,7 +224,8 @@ def test_a_rebuilt_cache_of_a_real_record_has_the_same_jobs_and_nothing_false(sq
         for name, job in rebuilt.items():
             assert_says_nothing_false(job, truth[name])
         table = render_report(build_report(build_projection(cluster), by="job"), "job").plain
-        for job, line in zip(rebuilt.values(), table.splitlines()[1:], strict=False):
+        rows = table.split("\n\n")[1].splitlines()[1:]
+        for job, line in zip(rebuilt.values(), rows, strict=False):
             true = truth[job.namespace, job.kind, job.name, job.ended]
             gpus, created, state = line.split()[3:6]
             assert gpus.startswith("~") or job.gpus == true.gpus

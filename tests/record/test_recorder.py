@@ -161,7 +161,7 @@ def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Record
 
     (said,) = why(cluster, POD, "default/a", position=position, now=night).not_watched or ()
     assert said.startswith("pods, nodes and 2 more kinds were not watched from ")
-    assert said.endswith(": the recorder did not run; only the result of their changes is known")
+    assert said.endswith(" because the recorder did not run, so only the result of their changes is known")
     assert not why(cluster, POD, "default/a", position=position, now=before).not_watched
     with pytest.raises(NotFound, match=said):
         why(cluster, POD, "default/b", position=position, now=night)

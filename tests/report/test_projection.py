@@ -451,7 +451,7 @@ def test_imported_record_ends_at_last_event_and_notes_pruning_and_gaps(sqlite_st
         "The events before 2026-12-26T17:57:09Z were pruned or not exported, so that time is missing.",
         (
             "The record has a gap: pods, nodes and 26 more kinds were not watched from "
-            "2026-12-26T17:57:12Z to 2026-12-26T17:57:16Z: the recorder did not run; "
+            "2026-12-26T17:57:12Z to 2026-12-26T17:57:16Z because the recorder did not run, so "
             "their changes were recorded late."
         ),
     )
@@ -483,7 +483,7 @@ def test_a_timeline_names_the_gaps_of_its_record(sqlite_store, batches):
     cluster = open_cluster(filled_log(sqlite_store, batches), now=batches[-1].at)
     *gaps, effect = build_timeline(cluster).notes
     assert gaps == [each for each in build_projection(cluster).notes if "gap" in each]
-    assert "only from its end on" in effect
+    assert "only when the gap ends" in effect
 
 
 def test_projection_of_cluster_dump_begins_at_its_oldest_job():

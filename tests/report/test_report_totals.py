@@ -85,7 +85,7 @@ def test_size_of_maps_boundary_gpu_counts_to_their_size_buckets():
 @pytest.mark.parametrize(
     ("since", "until", "allocated", "ending"),
     [
-        (2, 2, 0, "The window is empty: it ends when it begins."),
+        (2, 2, 0, "The window is empty, because it ends when it begins."),
         (11, None, 0, "and the window is outside of that time."),
         (None, -1, 0, "and the window is outside of that time."),
         (-1, 1, 6, "so a part of the window is missing."),
@@ -96,7 +96,7 @@ def test_empty_or_out_of_range_window_adds_a_note_to_the_report(since, until, al
     report = build_report(DAY, since=since and since * H, until=until and until * H)
     (note,) = report.notes
     assert (report.gpu_hours.allocated, note[-len(ending) :]) == (allocated, ending)
-    assert len(summary_sentences(report)) >= 3
+    assert ("got no GPUs" in summary_sentences(report)[0]) == (allocated == 0)
 
 
 def test_a_window_cannot_end_before_it_begins():

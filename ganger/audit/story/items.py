@@ -53,6 +53,6 @@ class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] | UnsetType = UNSET
     """What the answer lacks because the log is damaged. Left out if it lacks nothing."""
 
-    def opening_lines(self, job: Ref) -> list[str]:
+    def opening_lines(self, job: Ref, title: str = "") -> list[str]:
         """Return the summary as whole sentences, such as `Job ml/train succeeded.`; none if it has none."""
-        return f"{format_subject(job.subject)} {self.summary}.".split("\n") if self.summary else []
+        return f"{title or format_subject(job.subject)} {self.summary}.".split("\n") if self.summary else []

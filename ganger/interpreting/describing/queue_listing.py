@@ -160,7 +160,7 @@ def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
         case ChangeKind.OWN:
             return "when one of its own Pods or groups changes"
         case ChangeKind.FREED:
-            return f"{when}a suitable node is added, or {_requested_resources_clause(state, entity)} freed"
+            return f"{when}a suitable node appears, or {_requested_resources_clause(state, entity)} freed"
         case ChangeKind.MOVE:
             return f"{when}a node is added or removed, or Pods on a suitable node change"
         case ChangeKind.CLAIM | ChangeKind.ANY:

@@ -29,4 +29,4 @@ def describe_kueue_outage(case: Case) -> str:
     """Return why Kueue admits nothing; empty unless Kueue is known to be down."""
     if not outage_of(case, KUEUE.pods):
         return ""
-    return f"{KUEUE.name} does not run, and admits nothing until it does"
+    return f"{KUEUE.name} is not running, and admits nothing until it is back"

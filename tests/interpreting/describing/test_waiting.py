@@ -51,12 +51,12 @@ NEAR = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
     [
         pytest.param(
             [TIGHT, pod("p", cpu="2")],
-            "when a suitable node is added, or CPU or a Pod slot is freed",
+            "when a suitable node appears, or CPU or a Pod slot is freed",
             id="a Pod",
         ),
         pytest.param(
             [TIGHT, group("g", 1), pod("g-0", cpu="1", gpu=2, group="g", ports=[{"hostPort": 80}])],
-            "when a suitable node is added, or CPU, GPUs, a host port or a Pod slot are freed",
+            "when a suitable node appears, or CPU, GPUs, a host port or a Pod slot are freed",
             id="a group",
         ),
         pytest.param(
@@ -82,7 +82,7 @@ NEAR = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
         ),
         pytest.param(
             [TIGHT, pod("low", cpu="1", node="n"), pod("p", cpu="1", priority=9)],
-            "when its nominated node changes, a suitable node is added, or CPU or a Pod slot is freed",
+            "when its nominated node changes, a suitable node appears, or CPU or a Pod slot is freed",
             id="preemption",
         ),
         pytest.param(

@@ -109,7 +109,7 @@ def test_an_endless_preemptor_idles_the_other_nodes_for_an_hour_at_most(cluster)
     assert cluster.jobs.working(cluster.small) == []
     cluster.run(MINUTE)
     assert runs(cluster, cluster.small)
-    assert "its nodes are no longer kept" in summaries(cluster, cluster.train)
+    assert "its nodes are no longer reserved" in summaries(cluster, cluster.train)
 
 
 def test_a_gang_that_always_crashes_loses_its_place_after_an_hour(cluster):

@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from ganger.api.pages.formatting import shorten_gpu_amounts
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from support.stopped_jobs.cluster import timestamp
 from support.week.answers import NoAnswer, read_duration, read_number_of_runs, time_of
@@ -164,7 +165,8 @@ def check_page(judge, job):
     """The page must have the sentences that the other checks judge."""
     text = judge.answers.page_text(job)
     story = judge.answers.about(job, "history", view="story", limit=1)
-    yield "has the story's summary", True, (story["summary"] or "").lower() in text.lower()
+    lines = map(shorten_gpu_amounts, (story["summary"] or "").splitlines())
+    yield "has the story's summary", True, all(each.lower() in text.lower() for each in lines)
     if job.deleted == NEVER and job.started < NEVER and not job.has_hidden_stop:
         yield "says 'has not started'", False, f"{job.name} has not started" in text
 

@@ -176,7 +176,9 @@ def _list_objects(server, *paths):
 
 
 def _refused_count(finding):
-    return int(re.search(r"rejects (?:its )?(\d+) ", Audience().render(finding.sentence))[1])
+    return int(
+        re.search(r"(\d+) (?:of its \d+ )?Pods cannot be created", Audience().render(finding.sentence))[1]
+    )
 
 
 def test_predicted_quota_and_limit_range_rejections_match_the_api_server(server, tmp_path):

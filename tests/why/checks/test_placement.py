@@ -111,7 +111,7 @@ def test_resource_quota_blocks_pod_creation_although_nodes_have_room(name, summa
     main = told.findings[0]
     assert (told.started, main.standing) == (False, "is waiting")
     assert main.summary.endswith("has 0 free")
-    assert f"rejects {summary}" in main.text
+    assert f"{summary} cannot be created" in main.clauses
     room = finding(told, "scheduling.room")
     assert (room.status, "2 Pods" in room.summary) == ("cleared", True)
 

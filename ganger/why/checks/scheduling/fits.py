@@ -231,7 +231,10 @@ def _cannot_tell_finding(
     return Finding(
         code=Code.SCHEDULING_NOT_JUDGED,
         status=Effect.UNKNOWN,
-        summary=(*pods, " yet" if is_untried else ", and ganger cannot tell why"),
+        summary=(
+            *pods,
+            " yet, and ganger cannot tell whether it fits" if is_untried else ", and ganger cannot tell why",
+        ),
         clauses=((doubt.text,),),
         said=unit.reported.refusal_quote,
         agrees=agrees,

@@ -195,7 +195,7 @@ def _scheduler_pods(state: State) -> list[Pod]:
 
 
 def _no_shard_finding(pool: str) -> Finding:
-    seen = "ganger found only the Pods of the default shard"
+    seen = f"ganger found the Pods of KAI's default shard, but no shard for the node pool {pool}"
     return Finding(
         code=Code.SCHEDULING_NOT_JUDGED,
         status=Effect.UNKNOWN,
