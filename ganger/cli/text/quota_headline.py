@@ -29,7 +29,7 @@ def quota_headline(listing: QuotaListing) -> str:
     short, resources = _find_short_queues(queues, attrgetter("limit"))
     if short:
         have = by_count(len(short), "has", "have")
-        return f"{waiting}, and {_titles(short)} {have} too little {resources} left."
+        return f"{waiting}, and {_titles(short)} {have} too little {resources} available."
     short, resources = _find_short_queues(queues, attrgetter("quota"))
     if short:
         quota = by_count(len(short), "its quota", "their quotas")

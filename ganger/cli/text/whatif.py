@@ -308,7 +308,9 @@ def _unknown_outcome_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
 
 def _describe_simulated_period(result: WhatIf) -> str:
     span_us = parse_rfc3339(result.until) - parse_rfc3339(result.fork.time)
-    start = f"{truncate_to_seconds(result.fork.time)} (position {result.fork.position})"
+    start = f"position {result.fork.position}"
+    if parse_rfc3339(result.fork.time):  # manifests without timestamps have no time
+        start = f"{truncate_to_seconds(result.fork.time)} ({start})"
     if not result.complete:
         return f"{start}, simulated for {format_two_units(span_us)} until the {cause_of_stop(result)}"
     return f"{start}, simulated for {format_two_units(span_us)}" if span_us >= SECOND else start

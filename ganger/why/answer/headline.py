@@ -18,6 +18,7 @@ from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.read_kinds.events import is_eviction_event
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 
+_HAS_FAILED: Final = "has failed"
 _BECAUSE: Final = "Because"
 _LABELS: Final = {
     Effect.BLOCKS: "Also",
@@ -35,6 +36,8 @@ _WAITING_VERDICTS: Final = (VerdictKind.UNSCHEDULABLE, VerdictKind.GATED, Verdic
 """The verdicts that add nothing to `is waiting` or `cannot start`."""
 
 _CODES_OF_AUTOSCALER: Final = (Code.SCHEDULING_NO_SCALE_UP, Code.SCHEDULING_NODE_COMING)
+_REASONS_OF_SCHEDULERS: Final = ("Unschedulable", "Schedulable")
+"""Volcano calls a Pod `Schedulable` if it only waits for the rest of its gang."""
 _CONDITIONS_OF_WAITING: Final = ("Available=False", "PodsReady=False")
 _CONDITIONS_OF_FAILURE: Final = ("Failed=True", "FailureTarget=True")
 
@@ -95,6 +98,8 @@ def _state_with_outlook(answer: Brief, main: ShownFinding, state: str) -> str:
     if answer.stop_summary and (stop := answer.stop_summary.waits_after):
         return f"{stop}, and {'cannot start again' if is_stuck else main.standing or 'is waiting again'}"
     outlook = main.standing or ("cannot start" if is_stuck else "")
+    if state == _HAS_FAILED and not outlook and main.stage is Stage.SCHEDULING:
+        return f"{state} while a Pod was waiting"
     if not outlook or (is_stuck and answer.job is None and answer.placed):
         return state
     return outlook if answer.job or answer.verdict in _WAITING_VERDICTS else f"{state}, and {outlook}"
@@ -130,7 +135,10 @@ def could_change_answer(finding: ShownFinding, answer: Brief) -> bool:
     """Return False for unread kinds that cannot lift the known cause of a job that cannot start.
 
     A cause at the controller's stage can be the symptom of any later stage, so there all kinds matter.
+    That the Pods would fit is no news either, if they fail on their nodes.
     """
+    if finding.status is Effect.CLEARED and finding.topic is None:
+        return answer.findings[0].stage is not Stage.STARTUP
     if not finding.is_about_unread or answer.outlook is not Outlook.STUCK:
         return True
     main = answer.findings[0]
@@ -173,7 +181,7 @@ def describe_job_state(answer: Brief) -> str:
         doubt = "" if answer.next_run_can_start else ", and ganger cannot tell whether its next run can start"
         return f"has no active run{doubt}"
     if any(map(_says_job_has_failed, answer.findings)):
-        return "has failed"
+        return _HAS_FAILED
     has_ended_parts = any(each.has(Trait.SUGGESTS_A_RUN) for each in answer.findings)
     may_have_run = answer.stop_summary or answer.was_interrupted or has_ended_parts
     if may_have_run and not answer.started:
@@ -356,7 +364,10 @@ def _repeats_headline(warning: ShownWarning, answer: Brief, quotes: Sequence[Sho
         return any(map(_says_job_has_failed, answer.findings))
     if main.code in _CODES_OF_AUTOSCALER and warning.reason == VerdictKind.UNSCHEDULABLE:
         return True
-    is_quoted_rejection = any((each.by, each.reason) == (warning.by, warning.reason) for each in quotes)
+    is_of_scheduling = warning.reason in _REASONS_OF_SCHEDULERS
+    is_quoted_rejection = any(
+        each.by == warning.by and (is_of_scheduling or each.reason == warning.reason) for each in quotes
+    )
     is_counted = bool(main.shortage) and main.stage is Stage.SCHEDULING and main.agrees is not False
     return warning.condition in _CONDITIONS_OF_WAITING or (is_quoted_rejection and is_counted)
 
