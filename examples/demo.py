@@ -123,7 +123,7 @@ def _show_history(name: str, rejected_at: int) -> None:
 
 @contextmanager
 def _serving() -> Iterator[str]:
-    """Run `ganger serve` on a free port of the loopback interface, and yield its host and port."""
+    """Run `ganger serve --read-only` on a free port of the loopback interface, and yield its address."""
     arguments = ["--store", STORE, "serve", "--read-only", "--port", "0"]
     print("$ ganger", *arguments, "&", flush=True)
     command = [sys.executable, "-m", "ganger", *arguments]

@@ -30,7 +30,8 @@ def describe_standing(past: PastJob, life: ObjectLife, audience: Audience) -> st
     is_over = end is not None or life.deletion is not None or not periods
     if not is_over and periods[-1].is_wait:
         cause, is_stuck = past.present_cause()
-        return _with_cause("cannot start" if is_stuck else "is waiting", cause and cause.summary, audience)
+        summary = None if cause is None else cause.summary
+        return _with_cause("cannot start" if is_stuck else "is waiting", summary, audience)
     activity = Activity.IDLE if is_over else periods[-1].activity
     if activity is Activity.RUNS:
         standing = "is running"

@@ -137,7 +137,7 @@ def could_change_answer(finding: ShownFinding, answer: Brief) -> bool:
     A cause at the controller's stage can be the symptom of any later stage, so there all kinds matter.
     That the Pods would fit is no news either, if they fail on their nodes.
     """
-    if finding.status is Effect.CLEARED and finding.topic is None:
+    if finding.status is Effect.CLEARED and not finding.topic:
         return answer.findings[0].stage is not Stage.STARTUP
     if not finding.is_about_unread or answer.outlook is not Outlook.STUCK:
         return True
