@@ -100,7 +100,8 @@ def explain_minimum_above_job_size(case: Case, group: Group, finding: Finding) -
     if source and job.wanted is not None and job.wanted < group.min_count:
         mismatch = (*source, f" is {group.min_count}, but ", *size)
         # With more members than the job wants, the two fields do not tell how many Pods are missing.
-        clauses = finding.clauses if has == job.wanted else finding.facts
+        too_few = ("unless another job joins it, the gang has too few Pods",)
+        clauses = (too_few, *finding.clauses) if has == job.wanted else finding.facts
         finding = replace(finding, summary=mismatch, clauses=clauses)
     change = Remedy(kind=Fix.MATCH_SIZES, phrase=(), subjects=(group.subject,), after=str(has))
     if (lower := lower_minimum_at_source_remedy(case, change)) is None:
