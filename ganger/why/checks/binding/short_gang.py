@@ -66,8 +66,8 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     return Finding(
         code="binding.short",
         status=status,
-        summary=(*leaves, f" {verb} too few Pods, so {summary}") if leaves else (summary,),
-        clauses=((why,), *succeeded),
+        summary=(summary,),
+        clauses=(*([(*leaves, f" {verb} too few Pods")] if leaves else ()), (why,), *succeeded),
         remedies=untested_remedy(Fix.NEXT_STEP, step),
         results_from=(Stage.STARTUP,),
     )
