@@ -46,17 +46,7 @@ def render_story(job: Ref, story: StoryPage, *, wide: bool = False, screen: Scre
             uid, printed = item.uid, set()
             rows.append(["", "", "", (f"uid {uid}:", FAINT)])
         time = item.time if wide else truncate_to_seconds(item.time)
-        first, *later = item.facts
-        later = [fact for fact in later if wide or fact not in printed]
-        printed.update(fact for fact in later if fact.startswith(_CHANGE))
-        causes = list(_cause_lines(item, set() if wide else printed, wide=wide))
-        if not wide and not any(map(_WAIT.match, item.facts)):
-            causes = [fact for fact in causes if not _repeats_event(fact, first, headline)]
-        # The causes follow the fact that they explain.
-        summary = item.findings[0].summary if item.findings else ""
-        explained = (n for n, fact in enumerate(later, 1) if fact.endswith(f": {summary}"))
-        place = 0 if _WAIT.match(first) or first == summary else next(explained, len(later))
-        facts = (*later[:place], *causes, *later[place:])
+        first, *facts = _facts_of_row(item, headline, printed, wide=wide)
         head, *rest = wrap_lines(first, width, hang=4)
         rows.append([str(item.position), (time, FAINT), str(item.count), _coloured_summary_cell(head)])
         rest += (f"  {line}" for fact in facts for line in wrap_lines(fact, width - 2, hang=2))
@@ -68,6 +58,21 @@ def render_story(job: Ref, story: StoryPage, *, wide: bool = False, screen: Scre
             page.add_line(line)
     add_listing_table(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
+
+
+def _facts_of_row(item: StoryItem, headline: str, printed: set[str], *, wide: bool) -> list[str]:
+    """Return the facts of an item in reading order. `printed` collects those that later rows leave out."""
+    first, *later = item.facts
+    later = [fact for fact in later if wide or fact not in printed]
+    printed.update(fact for fact in later if fact.startswith(_CHANGE))
+    causes = list(_cause_lines(item, set() if wide else printed, wide=wide))
+    if not wide and not any(map(_WAIT.match, item.facts)):
+        causes = [fact for fact in causes if not _repeats_event(fact, first, headline)]
+    # The causes follow the fact that they explain.
+    summary = item.findings[0].summary if item.findings else ""
+    explained = (n for n, fact in enumerate(later, 1) if fact.endswith(f": {summary}"))
+    place = 0 if _WAIT.match(first) or first == summary else next(explained, len(later))
+    return [first, *later[:place], *causes, *later[place:]]
 
 
 def _repeats_event(fact: str, event: str, headline: str) -> bool:

@@ -191,7 +191,6 @@ def add_quoted_messages(
     page: TextLines, answer: Explanation, room: LineBudget | None, *, exact: bool
 ) -> None:
     """Add messages from the scheduler and other components, cut to the line budget if there is one."""
-
     quotes = dict(list(agreement_text_by_quote(answer).items())[: None if room is None else 1])
     for quote, opinion in quotes.items():
         if room is not None and not (quote.message or opinion):
@@ -200,19 +199,28 @@ def add_quoted_messages(
         page.add_labelled("Said by", f"{who} ({opinion})" if opinion else who)
         if quote.message:
             _add_message(page, answer, room, "", quote.message)
-    is_in_queue = any(each.stage is Stage.QUEUE and each.is_blocking for each in answer.findings[:1])
-    is_unsaid = not (quotes or answer.placed or answer.before is not None or is_in_queue)
+    is_unsaid = not quotes and _expects_scheduler_message(answer)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_not_yet_shown(
         answer, quotes, answer.summary if has_message else "", is_whole=room is None
     )
-    has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
-    awaits_scheduler = all(each.stage is Stage.SCHEDULING for each in answer.findings[:1]) and not has_nodes
     if has_message and answer.summary:
         _add_message(page, answer, room, "Message", answer.summary)
-    elif is_unsaid and awaits_scheduler and answer.waiting_for_nodes_since and not (has_message or warnings):
+    elif is_unsaid and not (has_message or warnings) and _waits_for_scheduler(answer):
         page.add_field_if_set("Scheduler", "ganger found no message from its scheduler")
     _add_warnings(page, answer, room, warnings[: None if room is None else _MAX_WARNINGS])
+
+
+def _expects_scheduler_message(answer: Explanation) -> bool:
+    """Return False if the Pods have their nodes, the object is deleted, or a queue still holds the job."""
+    is_in_queue = any(each.stage is Stage.QUEUE and each.is_blocking for each in answer.findings[:1])
+    return not (answer.placed or answer.before is not None or is_in_queue)
+
+
+def _waits_for_scheduler(answer: Explanation) -> bool:
+    has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
+    is_at_scheduling = all(each.stage is Stage.SCHEDULING for each in answer.findings[:1])
+    return bool(answer.waiting_for_nodes_since) and is_at_scheduling and not has_nodes
 
 
 def add_warnings_after_start(

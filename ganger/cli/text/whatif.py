@@ -16,14 +16,13 @@ from ganger.cli.text.whatif_headline import (
     describe_effects,
     effects_headline,
     is_mainly_shifted,
-    title_of,
 )
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import COMPOSITE, POD_GROUP
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures import VerdictKind, format_subject
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,
@@ -133,7 +132,7 @@ def kueue_admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) ->
 def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
     """Return a what-if result's warnings and caveats; with `quoting`, they include scheduler messages."""
     return [
-        *(f"{title_of(each.job)} would wait: {each.because}" for each in found.jobs if each.because),
+        *(f"{format_subject(each.job)} would wait: {each.because}" for each in found.jobs if each.because),
         *map(_describe_final_end, found.ended_for_good),
         *(_drain_notes(found.drain, found) if found.drain else ()),
         *map(_describe_gang_below_minimum, found.below_minimum),
@@ -152,7 +151,7 @@ def _next_run_sentences(result: WhatIf) -> Iterator[str]:
         by_cause.setdefault((run.ran_once, run.because), []).append(run.job)
     causes = list(by_cause.items())
     for (ran_once, because), jobs in causes[:_MAX_NEXT_RUN_LINES]:
-        names = join_truncated(map(title_of, jobs), what="jobs")
+        names = join_truncated(map(format_subject, jobs), what="jobs")
         if ran_once:
             yield f"{names} could not start if submitted again: {because}"
         else:
@@ -164,9 +163,9 @@ def _next_run_sentences(result: WhatIf) -> Iterator[str]:
 
 def _describe_final_end(job: str) -> str:
     if job.startswith("Pod/"):
-        return f"{title_of(job)} would be gone for good, because it has no controller to replace it"
+        return f"{format_subject(job)} would be gone for good, because it has no controller to replace it"
     cause = "its backoffLimit and podFailurePolicy do not cover the lost Pods"
-    return f"{title_of(job)} would fail, because {cause}"
+    return f"{format_subject(job)} would fail, because {cause}"
 
 
 def _dry_run_notes(result: WhatIf) -> Iterator[str]:
@@ -268,7 +267,7 @@ def _describe_reserved_quota(outcome: WorkloadOutcome) -> str:
 
 def _describe_admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[str]:
     def workload_title(key: str) -> str:
-        return title_of(jobs.get(key, f"Workload/{key}"))
+        return format_subject(jobs.get(key, f"Workload/{key}"))
 
     title = workload_title(outcome.workload)
     if outcome.preempted_by:
@@ -441,7 +440,7 @@ def _verdict_and_wait_text(course: EntityOutcome) -> str:
 def _describe_gang_below_minimum(gang: BelowMinimum) -> str:
     kind, field = ("groups", "minGroupCount") if gang.group.startswith(COMPOSITE) else ("members", "minCount")
     return (
-        f"{title_of(gang.group)} would fall below its minimum ({field} {gang.minimum}), "
+        f"{format_subject(gang.group)} would fall below its minimum ({field} {gang.minimum}), "
         f"with {gang.left} of {gang.members} {kind} left"
     )
 
@@ -454,7 +453,7 @@ def _describe_taint_eviction(eviction: TaintEviction) -> str:
 
 def _describe_gated_gang(gang: HeldOutcome) -> str:
     """Describe whether a gang that another system, such as Kueue, keeps waiting would fit on the nodes."""
-    group = title_of(gang.group)
+    group = format_subject(gang.group)
     without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "it would not fit")
     waits = f"{gang.system}, which is not simulated, keeps {group} waiting"
     if gang.unknown and gang.affected:

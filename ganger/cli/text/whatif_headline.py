@@ -8,6 +8,7 @@ from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.objects import POD_GROUP
+from ganger.interpreting.describing.figures import format_subject
 from ganger.whatif.affected_jobs import JobDifference, largest_shift_first, notable_shift_us
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.gated_gangs import HeldOutcome
@@ -105,11 +106,6 @@ def describe_effects(result: WhatIf) -> str:
 
 def cause_of_stop(result: WhatIf) -> str:
     return "damaged event" if result.damaged_at else "deadline"
-
-
-def title_of(subject: str) -> str:
-    """Turn `Job/ml/train` into `Job ml/train`."""
-    return subject.replace("/", " ", 1)
 
 
 def _actions(changes: Iterable[str]) -> Iterator[tuple[str, str | None]]:
@@ -225,7 +221,7 @@ def _is_pod(subject: str) -> bool:
 
 
 def _titles(subjects: Iterable[str]) -> str:
-    return " and ".join(map(title_of, subjects))
+    return " and ".join(map(format_subject, subjects))
 
 
 def _join_with_and(parts: Sequence[str]) -> str:

@@ -237,7 +237,7 @@ def remedies_of(answer: Explanation) -> list[HelpfulChange]:
 
 
 def offered_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
-    """Return the remedies that a short answer offers, in the terminal, on a page and to an agent.
+    """Return the remedies that a short answer offers, in the terminal and on a page.
 
     A command that deletes running work is given only with the first remedy.
     """
