@@ -26,6 +26,13 @@ PYTHON_PAGES = (
 _IMPORT = re.compile(r"^from ((?:ganger|store)[\w.]*) import (\([^)]+\)|.+)$", re.MULTILINE)
 _MODULE = re.compile(r"`(ganger[._]testing\.\w+)`")
 _CODE = re.compile(r"```python.*?```|`[^`\n]+`", re.DOTALL)
+_NOT_DOCUMENTED = {
+    "ganger.testing:MemoryCluster.append",
+    "ganger:State.devices",
+    "ganger:State.policy",
+    "ganger:State.volumes",
+}
+"""The pages use these words for other things, such as a key of a scenario."""
 
 
 def commands(command: click.Command, path: str = "ganger") -> Iterator[str]:
@@ -147,7 +154,7 @@ def python_names(docs: Path) -> dict[str, str | None]:
     for name in [name for name in names if inspect.isclass(resolve_name(name))]:
         bases = [base for base in resolve_name(name).__mro__ if base.__module__.startswith("ganger")]
         names |= {f"{name}.{member}" for base in bases for member in vars(base) if member in words}
-    return {name: arguments(resolve_name(name)) for name in sorted(names)}
+    return {name: arguments(resolve_name(name)) for name in sorted(names - _NOT_DOCUMENTED)}
 
 
 def arguments(value: object) -> str | None:
