@@ -199,7 +199,7 @@ def add_quoted_messages(
         page.add_labelled("Said by", f"{who} ({opinion})" if opinion else who)
         if quote.message:
             _add_message(page, answer, room, "", quote.message)
-    is_unsaid = not quotes and _expects_scheduler_message(answer)
+    is_unsaid = not quotes and _expects_scheduler_message(answer, is_whole=room is None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_not_yet_shown(
         answer, quotes, answer.summary if has_message else "", is_whole=room is None
@@ -211,10 +211,13 @@ def add_quoted_messages(
     _add_warnings(page, answer, room, warnings[: None if room is None else _MAX_WARNINGS])
 
 
-def _expects_scheduler_message(answer: Explanation) -> bool:
-    """Return False if the Pods have their nodes, the object is deleted, or a queue still holds the job."""
+def _expects_scheduler_message(answer: Explanation, *, is_whole: bool) -> bool:
+    """Return False if the Pods have their nodes, or the object is deleted.
+
+    While a queue holds the job, the scheduler's message adds nothing, so only a whole answer has it.
+    """
     is_in_queue = any(each.stage is Stage.QUEUE and each.is_blocking for each in answer.findings[:1])
-    return not (answer.placed or answer.before is not None or is_in_queue)
+    return not answer.placed and answer.before is None and (is_whole or not is_in_queue)
 
 
 def _waits_for_scheduler(answer: Explanation) -> bool:

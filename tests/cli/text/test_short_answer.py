@@ -101,6 +101,13 @@ def test_level_2_prints_a_quoted_message_only_once():
     assert "\n".join(lines(QUOTA, scheduler=scheduler, level=2)).count(SAID.message) == 1
 
 
+def test_only_level_2_prints_the_message_for_a_job_that_a_queue_holds():
+    held = finding(Effect.BLOCKS, "its queue is full", code="queue.quotaExceeded")
+    message = "Scheduling is blocked due to non-empty scheduling gates"
+    assert f"  Message      {message}" not in lines(held, summary=message)
+    assert f"  Message      {message}" in lines(held, summary=message, level=2)
+
+
 @pytest.mark.parametrize(
     ("fields", "expected"),
     [
