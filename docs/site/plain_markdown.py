@@ -21,8 +21,6 @@ def choose_languages(_app: Sphinx, page: nodes.document) -> None:
         block["force"] = True  # an example may leave parts out with `…`, which no lexer accepts
         if block.astext().startswith("$ "):
             block["language"] = "console"
-        elif block.get("language") == "mermaid":  # to draw it, a browser would have to fetch Mermaid
-            block["language"] = "text"
 
 
 def link_to_source_pages(app: Sphinx, page: nodes.document) -> None:
