@@ -155,7 +155,7 @@ class JobObjects:
         where = "in another PodGroup" if any(map(_group_of, misplaced)) else "without a PodGroup"
         return (
             f"its Pods are already stored {where if job.objects else 'in a PodGroup'}, and a Pod cannot "
-            "change its group. The job must be deleted and applied again"
+            "change its group. The job must be deleted with `ganger delete -f`, and applied again"
         )
 
     def _surplus_of(self, job: ExpandedJob) -> list[NamedObject]:

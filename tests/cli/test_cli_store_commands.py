@@ -300,7 +300,7 @@ def test_verify_run_and_replay_report_the_position_of_a_corrupt_event(
 
 def test_db_upgrade_and_current_report_the_schema_revision(ganger: Ganger, folder: Path) -> None:
     assert ganger.error("db", "current").startswith("error: store ganger.db does not exist")
-    assert ganger.out("db", "upgrade") == f"none -> {REVISION}\n"
+    assert ganger.out("db", "upgrade") == f"none -> {REVISION} (created a new, empty store)\n"
     assert ganger.out("db", "upgrade") == f"{REVISION} (up to date already)\n"
     assert ganger.out("db", "current") == f"{REVISION} (up to date)\n"
 

@@ -36,7 +36,7 @@ def test_postgres_is_upgraded_on_command_only(bare_postgres_url: str, ganger: Ga
     for words in (["get", "pods"], ["apply", "-f", "-"]):
         assert "run `ganger db upgrade --store " in ganger.error(*store, *words, stdin=MANIFESTS)
     assert ganger(*store, "db", "current").code == 1
-    assert ganger.out(*store, "db", "upgrade") == f"none -> {REVISION}\n"
+    assert ganger.out(*store, "db", "upgrade") == f"none -> {REVISION} (created a new, empty store)\n"
     assert ganger.out(*store, "db", "current") == f"{REVISION} (up to date)\n"
     assert ganger.out(*store, "apply", "-f", "-", stdin=MANIFESTS).count("created") == 4
 

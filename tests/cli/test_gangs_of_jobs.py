@@ -165,7 +165,7 @@ def test_pods_that_are_stored_without_a_group_are_left_until_the_job_is_deleted(
     with_gang = jobs.job(3, GANG)
     result = apply(ganger, with_gang, manifests.node("n"))
     assert (result.code, result.out) == (0, "node/n created\n")
-    assert "must be deleted and applied again" in result.err
+    assert "must be deleted with `ganger delete -f`, and applied again" in result.err
     assert (len(stored(ganger, "pods")), minimums(ganger)) == (2, [])
 
     assert ganger("delete", "-f", "-", stdin=as_json(jobs.job(2, GANG))).code == 0

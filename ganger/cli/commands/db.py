@@ -170,8 +170,10 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
     before, now = upgrade_store(settings.store, timeout_s=timeout)
     if before == now:
         print(f"{now} (up to date already)")
-    elif before is None or before < now:
-        print(f"{before or 'none'} -> {now}")
+    elif before is None:
+        print(f"none -> {now} (created a new, empty store)")
+    elif before < now:
+        print(f"{before} -> {now}")
     else:
         print(f"{before} ({_NEWER_BUT_USABLE})")
     if schema_only:

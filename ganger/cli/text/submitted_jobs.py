@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ganger.cli.text.lines import Cell, TextLines, join_truncated
 from ganger.cli.text.short_answer import remedy_lines
 from ganger.cli.text.start_doubts import unless_clause
-from ganger.domain.kube.wording import by_count, plural
+from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.interpreting.findings.codes import NOT_READ
 from ganger.interpreting.findings.finding import Effect, Stage
 from ganger.interpreting.findings.shown import ShownFinding
@@ -137,7 +137,7 @@ def _remedy_rows(jobs: Sequence[SubmittedJob], width: int) -> Iterator[_Row]:
     for failure in dict.fromkeys(each for job in jobs for each in job.would_help_failures or ()):
         yield "Note", failure
     if len(remedies) > len(shown):
-        yield "More", f"-o json lists all {len(remedies)} remedies"
+        yield "More", f"-o json lists {count_noun(len(remedies) - len(shown), 'more remedy')}"
 
 
 def _remedies_of(jobs: Sequence[SubmittedJob]) -> list[HelpfulChange]:

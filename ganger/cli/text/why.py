@@ -329,9 +329,9 @@ def _add_why_pods_do_not_fit(page: TextLines, shape: Shape, *, printed: str, fit
         page.add_blank_line()
         if fitted:
             page.add_line("    ", f"after placing {count_noun(fitted, 'other member')}:")
-        heads = ["requested", "resource", "free on best node", f"free in {shape.where or 'cluster'}"]
-        if elsewhere := any(figures.free_elsewhere is not UNSET for figures in shape.resources):
-            heads.append("free on nodes it may not use")
+        heads = ["requested", "resource", "free on best node", shape.free_heading]
+        if elsewhere := shape.has_free_elsewhere:
+            heads.append("free on ineligible nodes")
         scarce_first = sorted(shape.resources, key=lambda figures: not _no_node_has_enough(figures))
         rows = [_resource_row(figures, elsewhere=elsewhere) for figures in scarce_first]
         add_table(page, heads, rows, align="><>>>"[: len(heads)], indent=4)

@@ -177,6 +177,15 @@ class Shape(ExplanationPart, frozen=True, kw_only=True):
     where: str = ""
     """The topology domain of these nodes, as in `rack r1`. Empty if they are the whole cluster."""
 
+    @property
+    def has_free_elsewhere(self) -> bool:
+        return any(each.free_elsewhere is not UNSET for each in self.resources)
+
+    @property
+    def free_heading(self) -> str:
+        """The heading for `free_in_cluster`, which counts only the nodes that the Pods may use."""
+        return "free on eligible nodes" if self.has_free_elsewhere else f"free in {self.where or 'cluster'}"
+
 
 class Placement(ExplanationPart, frozen=True, kw_only=True):
     """Why a group did not fit in one topology domain."""
