@@ -43,6 +43,8 @@ PAGE_SIZE = 8192
 WAL_LIMIT = 8 << 20
 """A write-ahead log of more bytes is copied into the file, and then shrinks to this size. It goes on growing
 during a long read, such as a backup."""
+_APPENDS_PER_CHECK: Final = 8
+"""To read the size of the write-ahead log before each append would make small appends a tenth slower."""
 
 BUSY_TIMEOUT_S = 5.0
 """How long to wait for another writer; a URL's `?timeout=` overrides it."""
@@ -112,6 +114,7 @@ class WriteQueue:
         self._lock = FairLock()
         self._last_begin = 0.0
         self._is_writing = False
+        self._writes_until_check = 0
 
     @contextmanager
     def write_transaction(self, kept: "KeptConnection", where: str, timeout_s: float) -> Iterator[Connection]:
@@ -130,11 +133,11 @@ class WriteQueue:
             try:
                 driver = _driver_of(connection)
                 driver.execute("BEGIN IMMEDIATE")
-                if _size_of(connection.info[_WAL_PATH]) > WAL_LIMIT:
-                    _checkpoint_under_write_lock(connection)
+                self._checkpoint_if_due(connection)
                 self._last_begin, self._is_writing = time.monotonic(), True
                 yield connection
                 if connection.in_transaction():  # SQLAlchemy knows of it only if it has run a statement
+                    self._writes_until_check = 0  # this is more than an append, and can be of any size
                     connection.commit()
                 elif driver.in_transaction:
                     driver.execute("COMMIT")  # `commit` would compile this statement each time
@@ -146,6 +149,13 @@ class WriteQueue:
         finally:
             self._is_writing = False
             self._lock.release()
+
+    def _checkpoint_if_due(self, writer: Connection) -> None:
+        if self._writes_until_check == 0:
+            self._writes_until_check = _APPENDS_PER_CHECK
+            if _size_of(writer.info[_WAL_PATH]) > WAL_LIMIT:
+                _checkpoint_under_write_lock(writer)
+        self._writes_until_check -= 1
 
 
 def _checkpoint_under_write_lock(writer: Connection) -> None:
