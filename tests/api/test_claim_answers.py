@@ -60,7 +60,9 @@ def _check_pod(pod: Pod, answer: dict[str, Any]) -> None:
         text in answer["summary"] for text in ("cannot allocate", "resourceclaim not", "CEL runtime error")
     ):
         cause = answer["cause"]["text"]
-        is_counted_rack = "3 Pods with 1 gpu device each in one rack" in cause
+        is_counted_rack = cause.startswith(
+            "PodGroup crew needs capacity for 3 Pods with 1 gpu device each in one rack"
+        )
         assert is_counted_rack or "claim " in cause.lower()
 
 
