@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.8.0"
-RULES = 10
+RULES = 11
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -33,6 +33,8 @@ RULES = 10
 10: matchAttribute and distinctAttribute compare the values in a device's list, not whole lists.
     On Kubernetes 1.38, a group first tries the topology domain of its nominated nodes, except under the
     policy `gpu`.
+11: under the policy `gpu`, a terminating member does not count towards its gang's minimum, and a gated job
+    loses its nominated nodes after `holdForLostMember`.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
