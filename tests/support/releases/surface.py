@@ -14,6 +14,7 @@ from pkgutil import resolve_name
 
 import click
 from prometheus_client.parser import text_string_to_metric_families
+from pydantic import BaseModel
 
 PYTHON_PAGES = (
     "testing.md",
@@ -27,6 +28,7 @@ _IMPORT = re.compile(r"^from ((?:ganger|store)[\w.]*) import (\([^)]+\)|.+)$", r
 _MODULE = re.compile(r"`(ganger[._]testing\.\w+)`")
 _CODE = re.compile(r"```python.*?```|`[^`\n]+`", re.DOTALL)
 _NOT_DOCUMENTED = {
+    "ganger.domain.nodes.plugins.plugin:ClusterFacts.namespaces",
     "ganger.testing:MemoryCluster.append",
     "ganger:State.devices",
     "ganger:State.policy",
@@ -161,6 +163,8 @@ def arguments(value: object) -> str | None:
     """`name, *, labels=` for a function or class; `=` marks an optional argument. None for anything else."""
     if not (inspect.isfunction(value) or (inspect.isclass(value) and inspect.isfunction(value.__init__))):
         return None
+    if inspect.isclass(value) and issubclass(value, BaseModel):
+        value.model_rebuild()  # a model is built at its first use, and until then it takes only `**data`
     bare = [
         each.replace(annotation=each.empty, default=each.empty if each.default is each.empty else ...)
         for each in inspect.signature(value).parameters.values()
