@@ -334,7 +334,8 @@ ClaimPayload: TypeAlias = ClaimChange | ResourceClaimAdded
 class PodNominated(Fact, frozen=True, kw_only=True):
     """A Pod was nominated to `node`, or to none any more.
 
-    Comes after the GroupAttempted of its batch, unless it was observed in a real cluster.
+    Comes after the GroupAttempted of its batch, unless it was observed in a real cluster, or the policy `gpu`
+    ends the nomination of a job that cannot start.
     """
 
     group: str | None = None

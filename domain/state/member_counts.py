@@ -1,7 +1,7 @@
 """The ways to count the members of a PodGroup. `Tree` adds each of them up for a tree of groups."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from functools import cached_property
 
 from ganger.domain.objects import POD_GROUP, Members, Pod
@@ -13,16 +13,33 @@ _NO_MEMBERS = Members()
 class MemberCounts:
     """Each method counts the members of the PodGroup with the key `leaf`. Use it before the State changes."""
 
-    def __init__(self, pods: Mapping[str, Pod], members: Mapping[str, Members], gpu: GpuPolicyState) -> None:
+    def __init__(
+        self,
+        pods: Mapping[str, Pod],
+        members: Mapping[str, Members],
+        gpu: GpuPolicyState,
+        absent_nodes: Container[str | None],
+    ) -> None:
         self._pods, self._members, self._gpu = pods, members, gpu
+        self._absent_nodes = absent_nodes
 
     def created(self, leaf: str) -> int:
         """The Pods that wait or are on nodes. With fewer than its minimum, a gang is not tried."""
         return self._members.get(leaf, _NO_MEMBERS).created_count
 
     def placed(self, leaf: str) -> int:
-        """The Pods that use a node, also assumed and terminating ones. The scheduler goes by this."""
+        """The Pods that use a node, also assumed and terminating ones. kube-scheduler goes by this."""
         return len(self._members.get(leaf, _NO_MEMBERS).bound)
+
+    def lasting(self, leaf: str) -> int:
+        """The `placed` Pods that are not terminating or on a deleted node. The policy `gpu` goes by this."""
+        placed = map(self._pods.__getitem__, self._members.get(leaf, _NO_MEMBERS).bound)
+        return sum(pod.deletion is None and pod.node not in self._absent_nodes for pod in placed)
+
+    def lasting_or_pending(self, leaf: str) -> int:
+        """The `lasting` Pods, and the pending Pods that are not terminating: the most that could run."""
+        members = self._members.get(leaf, _NO_MEMBERS)
+        return self.lasting(leaf) + len(members.pending) - members.terminating
 
     def bound(self, leaf: str) -> int:
         """The `placed` Pods whose binding is written."""

@@ -656,7 +656,7 @@ class State:
         return sorted(others, key=lambda pod: pod.arrival)
 
     def member_counts(self) -> MemberCounts:
-        return MemberCounts(self.pods, self.members, self.gpu)
+        return MemberCounts(self.pods, self.members, self.gpu, self.absent)
 
     def count_missing_pods(self, group: Group) -> int:
         """Return how many more Pods must be placed, at least, for `group` to reach its minimum."""
@@ -676,6 +676,10 @@ class State:
         """
         placed = self.member_counts().placed
         return self.forest.tree(root).has_minimum(lambda leaf: placed(leaf) + more.get(leaf, 0))
+
+    def has_lasting_minimum(self, root: Group) -> bool:
+        """Whether a gang has its minimum without the members that are terminating, or on a deleted node."""
+        return self.forest.tree(root).has_minimum(self.member_counts().lasting)
 
     def put_group(self, group: Group) -> tuple[str, ...]:
         """Add or replace a group; return the names of the entities that this changes."""

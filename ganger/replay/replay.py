@@ -36,6 +36,7 @@ from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.reducer import fold
 from ganger.domain.scheduler_version import has_earlier_rules, is_replayed_by_default
+from ganger.domain.state.gpu.idle_nominations import ends_expired_nomination
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
@@ -366,8 +367,8 @@ class Replay:
                 return build_divergence(stored.position, payload, None, self._attempt, overtaken=late)
             self._expected = deque(self._again.redecided_payloads(self._attempt))
         elif envelope.batch != self._batch:
-            is_observed = stored.type == PodNominated.__name__ and self.state.observed is not None
-            if stored.type in DECISION_TYPES and not is_observed and envelope.batch != self._folded_batch:
+            is_decided = stored.type in DECISION_TYPES and envelope.batch != self._folded_batch
+            if is_decided and not self._needs_no_attempt(stored, envelope):
                 return build_divergence(stored.position, bytes(envelope.payload), None)
             return self._missing_event_divergence()
         recorded = self._payload_in_current_format(stored, envelope)
@@ -378,6 +379,15 @@ class Replay:
         if types[0] == types[1] and recorded == _encode(decided):
             return None
         return build_divergence(stored.position, recorded, _encode(decided), self._attempt, types=types)
+
+    def _needs_no_attempt(self, stored: StoredEvent, envelope: Envelope) -> bool:
+        """Whether the event is a nomination that was seen in a real cluster, or the end of an expired one."""
+        if stored.type != PodNominated.__name__:
+            return False
+        if self.state.observed is not None:
+            return True
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
+        return isinstance(payload, PodNominated) and ends_expired_nomination(self.state, payload, envelope.at)
 
     def _compare_advice(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
         advice, again = decode_advice(stored), self._advice.pop_recomputed(stored.position)

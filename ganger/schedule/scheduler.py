@@ -22,6 +22,7 @@ from ganger.domain.events import (
 )
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.gpu.idle_nominations import expired_nomination_events
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
@@ -343,9 +344,11 @@ class LeaderTerm:
         if configured:
             commit(configured)
         with cluster.lock:
-            stuck = self._stuck_pods.newly_stuck_events(cluster.state, cluster.clock.now())
-        if stuck:
-            commit(stuck)
+            now = cluster.clock.now()
+            stuck = self._stuck_pods.newly_stuck_events(cluster.state, now)
+            timeouts = [*stuck, *expired_nomination_events(cluster.state, now)]
+        if timeouts:
+            commit(timeouts)
         with cluster.lock:
             position_before = cluster.position
             self._decider.schedule_due_entities()

@@ -13,7 +13,7 @@ from ganger.domain.events.envelope import SCHEDULER, USER
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
+from ganger.domain.state.gpu.timeouts import next_timeout, timeout_events
 from ganger.domain.state.pre_bind import binding_outcome_events
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
@@ -92,7 +92,7 @@ class MemoryCluster(MemoryLog):
             batch = self._new_batch()
             self.controllers.reconcile_next(self.state, batch)
             self._append_as(manager.ACTOR, batch.payloads)
-        self._append_as(SCHEDULER, new_stuck_events(self.state, self.now))
+        self._append_as(SCHEDULER, timeout_events(self.state, self.now))
         if self.state.assumed:
             self._append_as(manager.ACTOR, list(binding_outcome_events(self.state, self.now)))
         return self
@@ -123,7 +123,7 @@ class MemoryCluster(MemoryLog):
             moments = (
                 self.kubelet.next_due(self.state),
                 next_decision_time(self.state, self.now),
-                next_stuck_time(self.state),
+                next_timeout(self.state),
                 pods_end_at,
             )
             due = min((moment for moment in moments if moment is not None), default=None)

@@ -22,6 +22,7 @@ from ganger.domain.queue.queue import Entity
 from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.reservations import next_policy_deadline
+from ganger.domain.state.gpu.idle_nominations import expired_nomination_events, next_nomination_expiry
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import (
@@ -268,6 +269,8 @@ class Trial:
                 kubelet.run_due_transitions(state, batch, self.now)
             elif controllers.has_work:
                 controllers.reconcile_next(state, batch)
+            elif expired := expired_nomination_events(state, self.now):
+                batch.payloads += expired
             elif refused_at != (state.position, self.now):
                 if (entity := waiting_entity(state, goal.kind, goal.key)) is not None and entity.gate is None:
                     budget.spend()
@@ -275,9 +278,9 @@ class Trial:
                 if not any(isinstance(each, PodBound | PodAssumed) for each in batch.payloads):
                     refused_at = state.position + len(batch.payloads), self.now
             else:
-                due = earliest_time(
-                    due, None if state.policy is None else next_policy_deadline(state, self.now)
-                )
+                if state.policy is not None:
+                    deadline = next_policy_deadline(state, self.now)
+                    due = earliest_time(due, deadline, next_nomination_expiry(state))
                 if due is None or due > end:
                     return None
                 self.now = max(self.now, due)

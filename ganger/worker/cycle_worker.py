@@ -15,7 +15,7 @@ from ganger.domain.errors import GangerError, PositionConflict
 from ganger.domain.events import Event, GroupAttempted, Payload
 from ganger.domain.events.envelope import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
+from ganger.domain.state.gpu.timeouts import next_timeout, timeout_events
 from ganger.domain.state.pre_bind import binding_outcome_events, next_bind_deadline
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
@@ -112,7 +112,7 @@ class Decider:
         return earliest_time(
             next_decision_time(state, now),
             state.queue.next_incomplete_report_time(now),
-            next_stuck_time(state),
+            next_timeout(state),
         )
 
     def schedule_due_entities(self) -> bool:
@@ -207,7 +207,7 @@ class Worker(Decider):
             _Component(manager.ACTOR, lambda: 0 if self._controllers.has_work else None, self._reconcile),
             _Component(manager.ACTOR, lambda: next_bind_deadline(cluster.state), self._expire_assumed_pods),
         )
-        self._stuck_pods = _Component(SCHEDULER, self._next_stuck_time, self._log_stuck_pods)
+        self._timeouts = _Component(SCHEDULER, self._next_timeout, self._log_timeouts)
         self._waiting_since: float | None = None
         """When the first step since the scheduler's last turn began."""
         cluster.listen(self._on_events)
@@ -230,7 +230,7 @@ class Worker(Decider):
             waiting_since = now if self._waiting_since is None else self._waiting_since
             is_overdue = now - waiting_since > self.limits.seconds
             has_acted = False
-            for component in (*self._components, self._stuck_pods):
+            for component in (*self._components, self._timeouts):
                 has_acted |= self._run_if_due(component)
                 if has_acted and not is_overdue:
                     self._waiting_since = waiting_since
@@ -347,12 +347,12 @@ class Worker(Decider):
         """Give up on the assumed Pods that have waited for too long."""
         batch.payloads += binding_outcome_events(self.cluster.state, batch.now)
 
-    def _log_stuck_pods(self, batch: "Batch") -> None:
-        """Write an event for each Pod that is newly stuck terminating."""
-        batch.payloads += new_stuck_events(self.cluster.state, batch.now)
+    def _log_timeouts(self, batch: "Batch") -> None:
+        """Write the events that the policy `gpu` derives from the time, such as that a Pod is stuck."""
+        batch.payloads += timeout_events(self.cluster.state, batch.now)
 
-    def _next_stuck_time(self) -> int | None:
-        return next_stuck_time(self.cluster.state) if self.limits.decisions else None
+    def _next_timeout(self) -> int | None:
+        return next_timeout(self.cluster.state) if self.limits.decisions else None
 
     def _next_pod_gc_time(self) -> int | None:
         return None if self._pod_gc is None else self._pod_gc.next_due(self.cluster.state)

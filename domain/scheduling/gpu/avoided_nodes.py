@@ -62,7 +62,7 @@ def refusals_still_in_force(state: State, entity: Entity, now: int) -> list[Node
     if not (skipped := [each for each in refusals if now < each.until_us]):
         return skipped
     root = None if entity.is_pod or entity.gate is not None else state.tree_of(entity).group
-    if root is not None and state.has_minimum(root):
+    if root is not None and state.has_lasting_minimum(root):
         return skipped
     demand = demand_of(state, entity)
     if demand is None or _fits_on_other_nodes(state, demand, frozenset(each.node for each in skipped)):

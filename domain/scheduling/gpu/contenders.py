@@ -181,7 +181,7 @@ class HoldContenders:
         """
         state = self._state
         root = state.group_of(name)
-        if name in self._with_kept_room or (root is not None and state.has_minimum(root)):
+        if name in self._with_kept_room or (root is not None and state.has_lasting_minimum(root)):
             return _NEEDS_NO_HOLD
         refusing = frozenset(each.node for each in node_refusals_of_job(state, state.queue.entities[name]))
         return (refusing, name in state.gpu.ahead) if refusing or name in state.gpu.ahead else None

@@ -12,7 +12,7 @@ from ganger.domain.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
-from ganger.domain.state.gpu.minimum import has_minimum_with_followers
+from ganger.domain.state.gpu.minimum import is_tried_with_followers
 from ganger.domain.state.state import State
 
 
@@ -34,7 +34,7 @@ def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> t
 
 def with_follower_placeholders(state: State, group: Group | None, pending: Sequence[Pod]) -> list[Pod]:
     """Return the `pending` Pods, plus stand-ins for the Pods that an operator creates after them."""
-    if group is None or not has_minimum_with_followers(state, group):
+    if group is None or not is_tried_with_followers(state, group):
         return list(pending)
     return [
         pod

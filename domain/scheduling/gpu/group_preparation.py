@@ -8,19 +8,21 @@ from msgspec.structs import replace
 from ganger.domain.scheduling.gpu.followers import leader_subgroups
 from ganger.domain.scheduling.gpu.rack import with_topology_constraints
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.state.gpu.minimum import has_minimum_with_followers, irreplaceable_members
+from ganger.domain.state.gpu.minimum import irreplaceable_members, is_tried_with_followers
 from ganger.domain.state.state import State
 
 
 def prepare_group_for_attempt(state: State, branch: GroupToTry) -> GroupToTry:
     """Return the group with topology constraints, and follower placeholders or required members first."""
     branch = with_topology_constraints(state, branch)
-    if state.absent and branch.is_leaf:  # a Pod on a deleted node is lost, even before it is collected
-        bound = state.members_of(branch.group.key).bound
-        branch = branch._replace(bound=sum(state.pods[key].node not in state.absent for key in bound))
-    if branch.is_leaf and has_minimum_with_followers(state, branch.group):
+    if not branch.is_leaf:
+        return branch
+    # A Job replaces a Pod as soon as it is terminating. If that Pod counted, one replacement could start
+    # beside it, and would be left alone with its GPUs.
+    branch = branch._replace(bound=state.member_counts().lasting(branch.group.key))
+    if is_tried_with_followers(state, branch.group):
         return branch._replace(leader_subgroups=leader_subgroups(state, branch.group, branch.members))
-    return _with_needed_members_first(state, branch) if branch.is_leaf else branch
+    return _with_needed_members_first(state, branch)
 
 
 def _with_needed_members_first(state: State, leaf: GroupToTry) -> GroupToTry:

@@ -48,6 +48,7 @@ from ganger.domain.scheduling.gpu.reservation import NodeReservation, apply_rese
 from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try, pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_shapes
+from ganger.domain.state.gpu.minimum import lacks_members
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
@@ -124,9 +125,9 @@ class HoldCandidate:
 
     def _choose_capacity_to_hold(self, held: Mapping[str, int] | None) -> HoldChoice:
         forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
-        if not self.eligible.any() or (
-            not entity.is_pod and _depends_on_terminating_pods(state, entity, pods)
-        ):
+        if not self.eligible.any():
+            return NO_ROOM
+        if not entity.is_pod and lacks_members(state, state.tree_of(entity).group):
             return NO_ROOM
         # 1. Leave out nominated and kept capacity, avoided nodes, and GPUs that do not match the claims.
         usage = usage_with_nominated(state, entity.priority, pods)
@@ -187,6 +188,16 @@ class HoldCandidate:
         )
 
 
+def fits_when_others_end(state: State, entity: Entity) -> bool:
+    """Whether there are nodes that `entity` could hold if no other gang had a reservation."""
+    known = state.cached(fits_when_others_end, state.position, dict[str, bool])
+    if entity.name not in known:
+        known[entity.name] = bool(
+            HoldCandidate(Forecast(state, state.at, entity.name), entity).capacity_free_soonest().room
+        )
+    return known[entity.name]
+
+
 def _count_held_pods(room: Iterable[HeldRoom]) -> Counter[tuple[str, bool]]:
     return Counter((each.pod, each.followers) for each in room for _ in range(each.pods))
 
@@ -240,18 +251,6 @@ def _group_tree_at_minimum(state: State, entity: Entity, members: Sequence[Membe
         )
     alone = Group(entity.key, entity.uid, "gang", 1, entity.priority, PREEMPT_LOWER, None, None, 0, 0, 0, 0)
     return GroupToTry(alone, members=tuple(members))
-
-
-def _depends_on_terminating_pods(state: State, entity: Entity, pending: Sequence[Pod]) -> bool:
-    """Whether the gang is complete only with members that are being deleted."""
-    root = state.tree_of(entity).group
-    bound = state.bound_pods_below(root.kind, root.key)
-    leaving = Counter(str(pod.group) for pod in bound if pod.deletion is not None)
-    if not leaving:
-        return False
-    more = Counter(str(pod.group) for pod in pending)
-    more.subtract(leaving)
-    return not state.has_minimum(root, more)
 
 
 def _nodes_with_unsuitable_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mask:

@@ -72,6 +72,7 @@ from ganger.domain.scheduling.gpu.hold_choice import (
     HoldCandidate,
     HoldChoice,
     are_hold_bounds_valid,
+    fits_when_others_end,
     hold_reservations,
     pods_blocking_hold,
 )
@@ -225,16 +226,6 @@ def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None 
     )
 
 
-def fits_when_others_end(state: State, entity: Entity) -> bool:
-    """Whether there are nodes that `entity` could hold if no other gang had a reservation."""
-    known = state.cached(fits_when_others_end, state.position, dict[str, bool])
-    if entity.name not in known:
-        known[entity.name] = bool(
-            HoldCandidate(Forecast(state, state.at, entity.name), entity).capacity_free_soonest().room
-        )
-    return known[entity.name]
-
-
 def _hold_review_valid_at(state: State, now: int) -> "_HoldReview":
     """Return the cached `_HoldReview` for `now`, made at the latest event or expired timer."""
     stamp = state.position, state.queue.newest_version
@@ -335,7 +326,7 @@ class _HoldReview:
             return False
         if any(entity.name in each.entities for each in self._kept_capacity_reservations):
             return False
-        return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
+        return entity.is_pod or not state.has_lasting_minimum(state.tree_of(entity).group)
 
     def hold_or_reason_for(self, entity: Entity, like: Entity) -> HoldChoice | NoHold:
         """Return the nodes that a gang should hold, or why none, even if the review skipped that gang."""

@@ -10,10 +10,11 @@ fails. A replacement that comes within `holdForLostMember`, by default 2 minutes
 waiting job gets n1 when that time is over.
 
 The capacity of a lost member is kept on its old node. If that node is gone or no longer takes such a Pod,
-another node is reserved. That reservation outlasts `holdForLostMember` while a member of the gang is pending,
-since the other members use their nodes in vain until then. No capacity is kept for Pods that their Job or
-service no longer wants (`wanted_pods`). A gang that has lost all its members keeps their capacity only if its
-job is known to replace them. A node that has refused the gang is kept, and another node beside it.
+another node is reserved. That reservation outlasts `holdForLostMember` while the gang has pending Pods that
+could complete it, since the other members use their nodes in vain until then. No capacity is kept for Pods
+that their Job or service no longer wants (`wanted_pods`). A gang that has lost all its members keeps their
+capacity only if its job is known to replace them. A node that has refused the gang is kept, and another node
+beside it.
 
 A gang whose owner is known returns for an hour after it loses a Pod (`state/gpu/job_records`). In that hour,
 `holdForLostMember` counts from the end of the backoff of its controller. After `holdForLostMember`, the gang
@@ -42,6 +43,7 @@ from ganger.domain.scheduling.gpu.avoided_nodes import (
     nodes_closed_by_device_errors,
 )
 from ganger.domain.scheduling.gpu.draining import WantedPods, reservations_free_soonest
+from ganger.domain.scheduling.gpu.hold_choice import fits_when_others_end
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.scheduling.gpu.reservation import (
     NodeReservation,
@@ -56,6 +58,7 @@ from ganger.domain.state.gpu.job_records import (
     job_record_of,
     return_window_end,
 )
+from ganger.domain.state.gpu.minimum import lacks_members
 from ganger.domain.state.gpu.policy_state import JobRecord, namespace_of_job
 from ganger.domain.state.gpu.services import bound_and_pending_replicas
 from ganger.domain.state.gpu.vacancies import build_vacancy, follower_vacancies
@@ -145,8 +148,7 @@ def _pod_replacement_time(job: _ExpectingJob) -> int | None:
 def _plan_keeping_previous_nodes(
     state: State, job: _ExpectingJob, keep_us: int, now: int
 ) -> _KeptCapacityPlan:
-    entity = state.queue.entities.get(job.subject)
-    has_pods = is_being_bound(state, job.subject) if entity is None else entity.gate is None
+    has_pods = _has_its_pods(state, job.subject)
     closed, refusing = (
         nodes_closed_by_device_errors(state, namespace_of_job(job.subject), now),
         _nodes_that_refused_job(state, job),
@@ -167,7 +169,8 @@ def _plan_keeping_previous_nodes(
         expires = (each.since_us if replaced is None or each.node is None else replaced) + keep_us
         kept_until = expires if each.node is None else max(expires, last_chance or 0)
         # No time limit applies while some members run, and a pending member needs another node.
-        until = None if has_pods and job.root is not None and needs_another else kept_until
+        is_unlimited = needs_another and has_pods and _can_complete_running_gang(state, job)
+        until = None if is_unlimited else kept_until
         if until is None or now < until:
             plan.times.append(
                 (
@@ -185,6 +188,24 @@ def _plan_keeping_previous_nodes(
             if needs_another and (until is None or now < expires):
                 plan.elsewhere[each.shape] += 1
     return plan
+
+
+def _has_its_pods(state: State, name: str) -> bool:
+    """Whether the Pods that a job expects have come, so that only room is missing."""
+    entity = state.queue.entities.get(name)
+    if entity is None:
+        return is_being_bound(state, name)
+    if entity.gate is not None:
+        return False
+    return entity.is_pod or not lacks_members(state, state.tree_of(entity).group)
+
+
+def _can_complete_running_gang(state: State, job: _ExpectingJob) -> bool:
+    """Whether some members of a gang run, and the others could start once other jobs have ended."""
+    if job.root is None:
+        return False
+    entity = state.queue.entities.get(job.subject)
+    return entity is None or state.has_lasting_minimum(job.root) or fits_when_others_end(state, entity)
 
 
 def _has_terminating_member(state: State, gang: str) -> bool:

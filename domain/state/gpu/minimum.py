@@ -1,7 +1,7 @@
 """The rules of the policy `gpu` for a gang's minimum beyond its Pod count: leaders, tasks and ranks."""
 
 from collections import Counter
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Final
 
 from ganger.domain.objects import Group, Pod
@@ -27,13 +27,27 @@ def has_minimum_with_followers(state: State, root: Group) -> bool:
 
     Followers are created only once their leader has a node. So the policy `gpu` tries such a gang anyway.
     """
-    if not root.followers or state.policy is None:
+    return _do_followers_complete_minimum(state, root, state.member_counts().created)
+
+
+def is_tried_with_followers(state: State, group: Group) -> bool:
+    """Like `has_minimum_with_followers`, but as an attempt counts: without the terminating members."""
+    return _do_followers_complete_minimum(state, group, state.member_counts().lasting_or_pending)
+
+
+def _do_followers_complete_minimum(state: State, group: Group, count_members: Callable[[str], int]) -> bool:
+    if not group.followers or state.policy is None:
         return False
-    members = state.members_of(root.key)
-    expected = sum(
-        each.count for each in root.followers if f"{root.namespace}/{each.leader}" in members.pending
-    )
-    return members.created_count < root.min_count <= members.created_count + expected
+    pending = state.members_of(group.key).pending
+    expected = sum(each.count for each in group.followers if f"{group.namespace}/{each.leader}" in pending)
+    present = count_members(group.key)
+    return present < group.min_count <= present + expected
+
+
+def lacks_members(state: State, root: Group) -> bool:
+    """Whether a gang has too few Pods to start on any nodes. Its gate still counts the terminating ones."""
+    has_enough = state.forest.tree(root).has_minimum(state.member_counts().lasting_or_pending)
+    return not has_enough and not is_tried_with_followers(state, root)
 
 
 def is_below_task_minimum(state: State, root: Group) -> bool:

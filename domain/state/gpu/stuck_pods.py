@@ -1,7 +1,6 @@
 """Stuck Pods: a terminating Pod that does not stop still uses its resources, but nothing waits for it.
 
-That a Pod is stuck follows from the time, but it is an event: whoever decides appends `new_stuck_events`
-first. So the history shows it, and the rules need no timer for it.
+That a Pod is stuck follows from the time, but it is an event (`timeouts`).
 """
 
 from collections.abc import Iterator

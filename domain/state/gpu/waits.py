@@ -30,6 +30,10 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
     policy = state.gpu.policy
     if policy is not None and entity.gate is not None and gate is None:
         entity.timestamp = at  # its wait counts from the removal of its last gate
+    if gate is None:
+        entity.gated_us = 0
+    elif entity.gate is None:
+        entity.gated_us = at
     entity.gate = gate
     entity.gpus = min(gpus, _MAX_GPUS) if policy is not None and policy.order != OLDEST else 0
     entity.is_first_in_namespace = goes_first_in_namespace(state, entity)

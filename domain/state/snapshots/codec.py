@@ -28,12 +28,12 @@ from ganger.domain.state.stored_manifests import SpecCache
 FORMAT = 21
 """The version of the encoded form."""
 
-SNAPSHOT_FORMAT = FORMAT + 2
+SNAPSHOT_FORMAT = FORMAT + 3
 """The version of a store's snapshots; others are not used. Those up to 21 were folded without a check of the
-events' hashes, and those of 22 lack the Workloads of groups. A higher FORMAT would rule them out too, but
-0.5.0 could then not read a pruned log."""
+events' hashes, those of 22 lack the Workloads of groups, and those of 23 lack `Entity.gated_us`. A higher
+FORMAT would rule them out too, but earlier releases could then not read a pruned log."""
 
-LAYOUT_DIGEST = "5980d57c21471906"
+LAYOUT_DIGEST = "8dccf4e5f6cc3a05"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, FORMAT)

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from ganger.domain.errors import PluginError
 from ganger.domain.objects import Group
 from ganger.domain.queue.queue import Entity
-from ganger.domain.state.gpu.minimum import has_minimum_with_followers, irreplaceable_members
+from ganger.domain.state.gpu.minimum import irreplaceable_members, is_tried_with_followers
 from ganger.domain.state.state import State
 from ganger.explaining.proofs.exhaustive_search import (
     PlacementSearchResult,
@@ -42,7 +42,7 @@ def check_feasibility(state: State, entity: Entity, now: int) -> Feasibility:
 
 
 def _determine_feasibility(state: State, entity: Entity, now: int) -> Feasibility:
-    if (root := state.group_of(entity.name)) is not None and has_minimum_with_followers(state, root):
+    if (root := state.group_of(entity.name)) is not None and is_tried_with_followers(state, root):
         return Feasibility(NOT_FOUND)  # the proofs know only Pods that exist
     argument = infeasibility_reason(state, entity, now)
     if argument is not None:

@@ -8,8 +8,7 @@ from msgspec.structs import replace
 from ganger.domain import events as ev
 from ganger.domain import reducer
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, kept_capacity, policy
-from ganger.domain.state.gpu import job_records, vacancies, waits
-from support.running import binding_world
+from ganger.domain.state.gpu import job_records, timeouts, vacancies, waits
 
 
 def no_node_is_avoided(patch: pytest.MonkeyPatch) -> None:
@@ -21,8 +20,8 @@ def a_failed_gang_keeps_no_capacity(patch: pytest.MonkeyPatch) -> None:
 
 
 def no_pod_is_stuck(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(binding_world, "new_stuck_events", lambda *_: [])
-    patch.setattr(binding_world, "next_stuck_time", lambda _: None)
+    patch.setattr(timeouts, "new_stuck_events", lambda *_: [])
+    patch.setattr(timeouts, "next_stuck_time", lambda _: None)
 
 
 def no_preemption_pauses(patch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,7 @@ from ganger.domain import events as ev
 from ganger.domain.cycle import next_decision_time
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.gpu.stuck_pods import next_stuck_time
+from ganger.domain.state.gpu.timeouts import next_timeout
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM_ANNOTATION
 from ganger.testing.manifests import configuration, group, node, pod, priority_class
@@ -49,7 +49,7 @@ class GpuCluster(MemoryCluster):
             moments = (
                 self.kubelet.next_due(self.state),
                 next_decision_time(self.state, self.now),
-                next_stuck_time(self.state),
+                next_timeout(self.state),
             )
             due = min((each for each in moments if each is not None), default=None)
             if due is None or due > end:

@@ -5,7 +5,7 @@ from itertools import count
 from ganger.domain.cycle import decide, next_decision_time
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
+from ganger.domain.state.gpu.timeouts import next_timeout, timeout_events
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.binder import Binder
@@ -90,7 +90,7 @@ class BindingWorld:
             self.committed += self._writer.write([seen for seen, _ in changes], {})
 
     def decide(self):
-        if stuck := new_stuck_events(self.state, self.clock.now()):
+        if stuck := timeout_events(self.state, self.clock.now()):
             self.commit(stuck)
         for _ in range(_MOST_AT_ONE_TIME):
             if (decision := decide(self.state, self.clock.now())) is None:
@@ -148,7 +148,7 @@ class BindingWorld:
 
     def next_due(self):
         """When the scheduler next decides without a change in the cluster; None: never."""
-        return earliest_time(next_decision_time(self.state, self.clock.now()), next_stuck_time(self.state))
+        return earliest_time(next_decision_time(self.state, self.clock.now()), next_timeout(self.state))
 
     def has_open_work(self):
         """Whether a binding or an eviction is not finished, so that an actuator may repeat a request."""
