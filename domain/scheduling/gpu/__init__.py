@@ -7,7 +7,8 @@
 
 `reservations` combines rules 4 and 5, and `draining` chooses the nodes for both, by `expected_ends`.
 When things fail, `avoided_nodes` steers jobs away from refusing nodes, and `preemption_pauses` pauses
-preemptors. Start with `policy.py`, which shows where each rule enters the cycle.
+preemptors. What ends by time alone, and needs no attempt, is in `state/gpu/timeouts`.
+Start with `policy.py`, which shows where each rule enters the cycle.
 
 The settings of a new rule go into `kube/policy.py`. The reducer and `group_to_try.py` cannot import a policy,
 so they read the settings in `State.policy`. If a rule lets a refused gang start, `candidates.py` and

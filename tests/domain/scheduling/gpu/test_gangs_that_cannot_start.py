@@ -3,8 +3,16 @@
 import pytest
 
 from ganger.domain import events as ev
-from ganger.testing.manifests import composite, group, pod, priority_class
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import SECOND
+from ganger.replay.replay import StoredLog, replay
+from ganger.testing.manifests import composite, configuration, group, pod, priority_class
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Worker
+from support.objects.build import VIRTUAL_START_US
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.objects.memory_clusters import Lines, lines_of
 
 HOUR = 3600
 SLOW = {"terminationGracePeriodSeconds": HOUR}
@@ -124,3 +132,33 @@ def test_another_node_is_kept_beyond_its_time_only_for_a_replacement_that_can_st
     cluster.delete("Node", cluster.node_of("g-1"))
     cluster.run(100).submit([pod("g-2", group="g", gpu=8, nodeSelector=selector)]).run(HOUR)
     assert ("g" in cluster.held()) == is_kept
+
+
+def test_expired_nomination_replays():
+    cluster = preemptor_without_quorum().run(120)
+    assert cluster.nodes_of("next") == ["n0", "n1"]
+    assert replay(Lines(lines_of(cluster))).same
+
+
+@pytest.mark.parametrize(("seconds", "node"), [(119, None), (120, "n1")])
+def test_replay_finds_a_lone_nomination_that_the_rule_does_not_give(seconds, node):
+    cluster = preemptor_without_quorum().run(119).wait(seconds - 119)
+    nominated = cluster.state.pods["default/vip-0"]
+    cluster.append(ev.PodNominated(group=nominated.group, node=node, pod=nominated.key, uid=nominated.uid))
+    assert replay(Lines(lines_of(cluster))).divergence.position == cluster.state.position
+
+
+def test_worker_ends_an_expired_nomination(sqlite_store):
+    clock = VirtualClock(VIRTUAL_START_US)
+    cluster = Cluster.open(sqlite_store, "c", clock=clock)
+    cluster.configure(configuration(ganger={"policy": "gpu"}))
+    cluster.apply([priority_class("high", 100), *nodes(2), *job("low-0", 8), *job("low-1", 8)])
+    worker = Worker(cluster)
+    worker.settle(clock)
+    cluster.apply(job("vip", 8, 2, **HIGH))
+    worker.advance(clock, clock.now() + SECOND)
+    cluster.delete([(kind_named("Pod"), "default/vip-1")])
+    assert list(cluster.state.nominated) == ["default/vip-0"]
+    worker.settle(clock)
+    assert list(cluster.state.nominated) == []
+    assert replay(StoredLog(cluster.log)).same
