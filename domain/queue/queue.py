@@ -135,7 +135,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `changed`: the last event about its own Pods and groups.
     - `woken`: the first event about other objects since the last attempt that could help it.
     - `findings`: a digest of what its last attempt found. `findings_at`: the attempt that logged it in full.
-    - `gate`: what blocks its attempts, or None. `gated_us`: since when it has had a gate; 0 without one.
+    - `gate`: what blocks its attempts, or None.
     - `incomplete_us`: since when its Pods have had no root group; None if they have a root.
     - `is_short`: some of its Pods are on nodes, but fewer than its minimum. It goes first in its priority.
       Only set where ganger schedules a real cluster, or under the policy `gpu`.
@@ -167,7 +167,6 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     gpus: int = 0
     admitted_us: int | None = None
     is_first_in_namespace: bool = False
-    gated_us: int = 0
 
     @property
     def kind(self) -> str:

@@ -14,7 +14,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.objects import Pod
 from ganger.domain.queue.queue import LastOutcome
-from ganger.domain.state.gpu import job_records, node_closures, pauses, refusals, stuck_pods
+from ganger.domain.state.gpu import idle_nominations, job_records, node_closures, pauses, refusals, stuck_pods
 from ganger.domain.state.gpu.policy_state import HeldNodes, Setbacks
 from ganger.domain.state.gpu.vacancies import POD_KEY_FIELDS, reduce_with_vacancies, refresh_all_vacancies
 from ganger.domain.state.requeueing import update_single_pod_entity
@@ -67,6 +67,8 @@ def reduce_with_gpu_policy(
         _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
     if part.holds:
         _drop_ended_holds(state, payload, at)
+    if part.gated_preemptors:
+        idle_nominations.drop_ended_gates(state)
     if setbacks.stuck:
         stuck_pods.unmark_stopped_pods(state)
     if type(payload) is ev.PodEvicted and part.policy is not None:
@@ -148,6 +150,7 @@ def rebuild_gpu_policy_state(state: State, at: int) -> None:
     if part.policy is None:
         part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
         part.jobs, part.ahead, part.failures = {}, {}, {}
+        part.gated_preemptors = {}
     refresh_all_vacancies(state, at)
 
 

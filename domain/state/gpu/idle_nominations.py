@@ -14,8 +14,27 @@ from functools import cache
 from ganger.domain.events import PodNominated
 from ganger.domain.kube.times import LATEST
 from ganger.domain.objects import Group, Pod
+from ganger.domain.queue.queue import Entity
 from ganger.domain.state.gpu.minimum import lacks_members
 from ganger.domain.state.state import State
+
+
+def note_new_gate(state: State, entity: Entity, at: int) -> None:
+    """Record the time at which a job has got a gate, if it has nominated nodes."""
+    if state.nominated and _has_nominated_pod(state, entity):
+        state.gpu.gated_preemptors[entity.name] = at
+
+
+def drop_ended_gates(state: State) -> None:
+    """Forget the gated preemptors that have lost their gate, or their last nomination."""
+    for name in list(state.gpu.gated_preemptors):
+        entity = state.queue.entities.get(name)
+        if entity is None or entity.gate is None or not _has_nominated_pod(state, entity):
+            del state.gpu.gated_preemptors[name]
+
+
+def _has_nominated_pod(state: State, entity: Entity) -> bool:
+    return any(pod.nominated is not None for pod in state.pending_pods_of(entity))
 
 
 def expired_nomination_events(state: State, now: int) -> list[PodNominated]:
@@ -53,7 +72,7 @@ def _idle_pods(state: State) -> Iterator[tuple[str, int]]:
     def blocked_since(name: str) -> int | None:
         entity = state.queue.entities[name]
         if entity.gate is not None:
-            return entity.gated_us
+            return state.gpu.gated_preemptors.get(name, 0)  # without an entry, the gate is the older one
         root = state.group_of(name)
         if root is not None and lacks_members(state, root):
             return _last_loss_time(state, root)

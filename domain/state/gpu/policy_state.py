@@ -87,6 +87,8 @@ class GpuPolicyState:
         """What gangs lack, by the subject of their root."""
         self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
         """The vacancies of services, by the subject of the service."""
+        self.gated_preemptors: dict[str, int] = {}
+        """By the name of each gated entity that has nominated nodes: since when it has been gated."""
         # Derived from the Pods:
         self.in_use: dict[str, int] = {}
         """The GPUs of the Pods on nodes, by namespace."""

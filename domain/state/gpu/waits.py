@@ -17,6 +17,7 @@ from ganger.domain.kube.policy import OLDEST
 from ganger.domain.kube.times import EARLIEST, LATEST
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.queue.queue import Entity, QueueGate
+from ganger.domain.state.gpu.idle_nominations import note_new_gate
 from ganger.domain.state.gpu.job_records import carried_over_wait, goes_first_in_namespace
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.state import State
@@ -30,10 +31,8 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
     policy = state.gpu.policy
     if policy is not None and entity.gate is not None and gate is None:
         entity.timestamp = at  # its wait counts from the removal of its last gate
-    if gate is None:
-        entity.gated_us = 0
-    elif entity.gate is None:
-        entity.gated_us = at
+    if policy is not None and entity.gate is None and gate is not None:
+        note_new_gate(state, entity, at)
     entity.gate = gate
     entity.gpus = min(gpus, _MAX_GPUS) if policy is not None and policy.order != OLDEST else 0
     entity.is_first_in_namespace = goes_first_in_namespace(state, entity)

@@ -5,6 +5,8 @@ import pytest
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.gpu.timeouts import next_timeout
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.replay.replay import StoredLog, replay
 from ganger.testing.manifests import composite, configuration, group, pod, priority_class
 from ganger.worker.clocks import VirtualClock
@@ -162,3 +164,9 @@ def test_worker_ends_an_expired_nomination(sqlite_store):
     worker.settle(clock)
     assert list(cluster.state.nominated) == []
     assert replay(StoredLog(cluster.log)).same
+
+
+def test_snapshot_knows_when_a_nomination_expires():
+    cluster = preemptor_without_quorum().run(60)
+    assert next_timeout(decode_state(encode_state(cluster.state))) == cluster.now + 60 * SECOND
+    assert cluster.run(60).state.gpu.gated_preemptors == {}
