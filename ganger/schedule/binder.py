@@ -6,11 +6,14 @@ pending again, and the gang has fewer bound Pods than was decided.
 
 Only the watch completes a binding. A Pod stays assumed, and uses its node's capacity, for as long as a
 binding request for it may still arrive.
+
+A 409 does not show that a binding was refused: the API server also gives it for an error of etcd, such as a
+time-out, after which etcd may still store the binding. Source: kube-apiserver, BindingREST.assignPod.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from ganger.domain.events import BindingFailed, NodeRefused, Payload, PodAssumed
 from ganger.domain.kube.messages import binding_refused_text
@@ -78,6 +81,15 @@ class Binder:
         ]
 
 
+class _Conflict(NamedTuple):
+    """A 409 or 404 for a binding or its dry run. Only a read of the Pod shows what it means."""
+
+    purpose: str
+    answer: ServerAnswer
+    sent_version: str
+    """Empty for a dry run."""
+
+
 class _MemberBinding:
     """The binding of one assumed Pod. `position` locates its decision in the log; None if inherited."""
 
@@ -92,8 +104,7 @@ class _MemberBinding:
         self.may_land = position is None
         """Whether a binding request that got no clear answer may still succeed."""
         self._position = position
-        self._conflict: tuple[str, str] | None = None
-        """The message of a 409 or 404 until the Pod is read, and the resourceVersion that was sent."""
+        self._conflict: _Conflict | None = None
         self._sent_version = ""
 
     @property
@@ -119,14 +130,12 @@ class _MemberBinding:
             return
         purpose, answer = taken
         if purpose in (CHECK, BIND):
-            self._on_binding_response(answer, is_dry=purpose == CHECK)
+            self._on_binding_response(purpose, answer)
         elif purpose == _GIVE_UP:
             self.may_land &= not answer.ok
         elif self.requests.version and self._conflict is not None:
-            (message, sent), self._conflict = self._conflict, None
-            # No change of the Pod explains it.
-            if self.still_needs_binding and sent in ("", self.requests.version):
-                self.fail(message)
+            conflict, self._conflict = self._conflict, None
+            self._on_read_after_conflict(conflict, now)
         if not self.still_needs_binding:
             self.requests.pause_until_watch_update(now)
 
@@ -163,19 +172,32 @@ class _MemberBinding:
         annotations = {POSITION_ANNOTATION: str(self._position)} if self._position else {}
         requests.send_binding(turn_context, self.node, annotations, is_dry=is_dry)
 
-    def _on_binding_response(self, answer: ServerAnswer, *, is_dry: bool) -> None:
+    def _on_binding_response(self, purpose: str, answer: ServerAnswer) -> None:
+        is_dry = purpose == CHECK
         if answer.ok:
             self.has_passed = True
             self.requests.node = None if is_dry else self.node
             return
-        message = binding_refused_text(self.requests.key, self.node, answer.message)
-        if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
-            self._conflict = message, self._sent_version
-            return
         self.may_land |= not (is_dry or answer.is_permanent_refusal)
-        if self.requests.is_final_refusal(CHECK if is_dry else BIND, answer):
+        if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
+            self._conflict = _Conflict(purpose, answer, self._sent_version)
+        else:
+            self._fail_if_final(purpose, answer)
+
+    def _on_read_after_conflict(self, conflict: _Conflict, now: int) -> None:
+        has_changed = conflict.sent_version not in ("", self.requests.version)
+        if has_changed or not self.still_needs_binding:
+            return
+        if conflict.answer.code == HTTPStatus.NOT_FOUND:
+            self.fail(binding_refused_text(self.requests.key, self.node, conflict.answer.message))
+        else:
+            self.requests.count_server_error(now)
+            self._fail_if_final(conflict.purpose, conflict.answer)
+
+    def _fail_if_final(self, purpose: str, answer: ServerAnswer) -> None:
+        if self.requests.is_final_refusal(purpose, answer):
             self.refusal = answer
-            self.fail(message)
+            self.fail(binding_refused_text(self.requests.key, self.node, answer.message))
 
 
 class _GangBarrier:

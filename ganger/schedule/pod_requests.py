@@ -22,7 +22,7 @@ MAX_BACKOFF_US: Final = 10 * SECOND
 WATCH_TIMEOUT_US: Final = 30 * SECOND
 """If the watch does not show within this time what the server has answered, the Pod is read again."""
 MAX_SERVER_ERRORS: Final = 3
-"""This many 500s count as a refusal, if they span `ERROR_SPAN_US`. An unreachable webhook causes them."""
+"""This many count as a refusal, if they span `ERROR_SPAN_US`. An unreachable webhook causes them."""
 CHECK: Final = "check the binding of"
 BIND: Final = "bind"
 ERROR_SPAN_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
@@ -50,7 +50,7 @@ class PodRequests:
         """Whether an answer has shown that it is gone or being deleted."""
         self.failures = 0
         self._server_errors: list[int] = []
-        """When the answers with 500 came, since the last dry run or binding that has passed."""
+        """When the server errors came, since the last dry run or binding that has passed."""
         self._lane = lane
         self._asked: tuple[str, Future[ServerAnswer]] | None = None
         self._not_before = 0
@@ -131,7 +131,7 @@ class PodRequests:
         if purpose in ERROR_SPAN_US and answer.ok:
             self._server_errors.clear()
         elif purpose in ERROR_SPAN_US and answer.code == HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._server_errors.append(now)
+            self.count_server_error(now)
         if answer.ok and answer.body.get("kind") == "Pod":
             self._update_from_pod(answer)
         elif purpose == "read" and answer.code == HTTPStatus.NOT_FOUND:
@@ -140,8 +140,12 @@ class PodRequests:
             self._start_backoff(purpose, answer, now)
         return purpose, answer
 
+    def count_server_error(self, now: int) -> None:
+        """Count a 500 for a binding or its dry run, or a 409 that no change of the Pod explains."""
+        self._server_errors.append(now)
+
     def is_final_refusal(self, purpose: str, answer: ServerAnswer) -> bool:
-        """Whether a failed binding or dry run should not be retried: a permanent error, or lasting 500s."""
+        """Whether a failed binding or dry run should not be retried: it is refused, or the errors last."""
         times = self._server_errors
         has_lasted = len(times) >= MAX_SERVER_ERRORS and times[-1] - times[0] >= ERROR_SPAN_US[purpose]
         return answer.is_permanent_refusal or has_lasted

@@ -20,6 +20,9 @@ MAX_IN_FLIGHT: Final = 8
 """Half of the connections, so that a binding finds a free one."""
 INITIAL_BACKOFF_US: Final = SECOND // 4
 MAX_BACKOFF_US: Final = 60 * SECOND
+LATE_PATCH_US: Final = 60 * SECOND
+"""For so long after its failure, a patch is expected to be stored late. The API server gives up earlier."""
+RECHECK_US: Final = 5 * SECOND
 
 log = logging.getLogger("ganger.recorder")
 
@@ -47,6 +50,9 @@ class _StatusWrite:
     due_us: int = 0
     future: Future[ServerAnswer] | None = None
     is_patch: bool = False
+    patched_version: str | None = None
+    """The resourceVersion that the last patch was meant for."""
+    may_land_until_us: int = 0
 
 
 class StatusPatches:
@@ -111,6 +117,8 @@ class StatusPatches:
             self._count_and_log_failure(answer)
             write.due_us = now + backoff_us_after_failures(write.failures)
             write.failures += 1
+            if was_patch and not answer.is_permanent_refusal:
+                write.may_land_until_us = now + LATE_PATCH_US
             self._waiting[key] = write
         elif was_patch:
             self._problems.clear()
@@ -123,8 +131,12 @@ class StatusPatches:
             }
             path = f"{sent.api_paths[write.path]}/status"
             write.future = requests.send(WriteRequest("PATCH", path, patch, lane=self._what))
-            write.is_patch = True
+            write.is_patch, write.patched_version = True, answer.resource_version
             self._in_flight[key] = write
+        elif answer.resource_version == write.patched_version and now < write.may_land_until_us:
+            # The status is right, but an outdated patch may still replace it.
+            write.due_us = now + RECHECK_US
+            self._waiting[key] = write
 
     def _count_and_log_failure(self, answer: ServerAnswer) -> None:
         if answer.code == HTTPStatus.CONFLICT:  # the object has changed, which is no fault

@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
+from ganger.domain.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted, SchedulerConfigured
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.schedule.api_requests import no_response_placeholder
 from ganger.schedule.binder import POSITION_ANNOTATION
 from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsFailed
@@ -134,14 +135,56 @@ def test_a_webhook_that_always_refuses_fails_the_gang(world, code):
     assert [each.message.endswith("says a webhook") for each in world.facts(BindingFailed)] == [True]
 
 
-def test_binding_fails_only_after_a_minute_of_http_500_errors(world):
+@pytest.mark.parametrize("code", [409, 500])
+def test_binding_fails_only_after_a_minute_of_server_errors(world, code):
     pass_barrier(world, size=1)
     began = world.clock.now()
     while not world.facts(BindingFailed) and world.clock.now() < began + 99_000_000:
         if world.server.requests and world.server.requests[0][0].method == "POST":
-            world.server.fail(0, refusal(500, "says a webhook"))
+            world.server.fail(0, refusal(code, "request timed out"))
         world.run(1, seconds=1)
     assert 60_000_000 <= world.clock.now() - began < 99_000_000
+
+
+@pytest.mark.parametrize("code", [409, 500])
+@pytest.mark.parametrize("gpu", [None, GpuPolicy()], ids=["kube-scheduler", "gpu"])
+@pytest.mark.parametrize("is_given_up", [False, True])
+def test_binding_that_timed_out_keeps_its_capacity_until_it_cannot_be_stored(world, code, gpu, is_given_up):
+    """The API server answers a binding with 409 if etcd times out. etcd may store it later."""
+    world.commit([SchedulerConfigured(gpu=gpu)])
+    pass_barrier(world, size=1)
+    late = world.server.requests[0]
+    world.server.fail(0, refusal(code, "etcdserver: request timed out"))
+    if is_given_up:
+        world.server.denied.add("ns/g-0")
+    world.add_gang("next", 3, priority=0)
+    for _ in range(20):
+        if not is_given_up:
+            world.server.requests = [each for each in world.server.requests if "g-0/" not in each[0].path]
+        world.run(1, seconds=0.1)
+    world.server.denied.clear()
+    world.server.requests.append(late)
+    world.server.serve_all()
+    expected = ["ns/next-0", "ns/next-1", "ns/next-2"] if is_given_up else ["ns/g-0"]
+    assert sorted(world.server.nodes_of_pods()) == expected
+
+
+def test_one_dry_run_that_times_out_does_not_fail_the_gang(world):
+    world.add_gang("g", 2)
+    world.turn()
+    world.server.fail(0, refusal(409, "etcdserver: request timed out"))
+    world.run(seconds=1)
+    assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (2, [])
+
+
+def test_conflicts_with_another_writer_are_no_server_errors(world):
+    pass_barrier(world, size=1)
+    for number in range(100):
+        world.server.edit("Pod", "ns/g-0", "metadata", annotations={"n": str(number)})
+        world.run(1, seconds=1)
+    assert not world.server.bindings
+    world.run(seconds=10)
+    assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (1, [])
 
 
 def test_throttled_binding_is_cancelled_if_its_node_is_cordoned(world):

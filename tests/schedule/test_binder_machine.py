@@ -112,7 +112,7 @@ class BinderMachine(RuleBasedStateMachine):
             server.fail(index, no_response_placeholder("lost"), arrives_later=fate == "late")
         elif isinstance(fate, int):
             server.depart()
-            server.fail(index, refusal(fate, "refused"), arrives_later=fate == 504)
+            server.fail(index, refusal(fate, "refused"), arrives_later=fate in (409, 500, 504))
         else:
             self._carry_out(index)
             if fate != "answer waits" and server.answers:

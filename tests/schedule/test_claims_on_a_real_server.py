@@ -14,6 +14,7 @@ from ganger.domain.cycle import decide
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube import kinds
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.interpreting.observing.observer import Observation
@@ -25,7 +26,7 @@ from ganger.schedule.claims.claim_actuator import ClaimActuator
 from ganger.sources.api_server.kubeconfig import load_context
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.api_servers.real_api_server import needs_assets, wait_until
+from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.api_servers.shared_planes import shared_api_server
 from support.objects import devices, volumes
@@ -296,6 +297,25 @@ def test_claim_timeout_fails_the_gang_and_deallocates_its_devices(bench, is_writ
     bench.observe()
     assert bench.get(CLAIM, "gpu")["status"] == {}
     assert bench.state.devices.claims[f"{bench.name}/gpu"].allocation is None
+
+
+def test_release_of_devices_that_arrives_late_takes_none_from_a_bound_pod(bench):
+    def is_release(request):
+        return request.path.endswith("gpu/status") and request.body["status"]["reservedFor"] is None
+
+    bench.gpu()
+    bench.gang(WITH_GPU)
+    bench.decide()
+    bench.loses = lambda request: "/binding" in request.path or is_release(request)
+    bench.run_until(lambda: any(map(bench.loses, bench.sent)))
+    bench.pass_time(BIND_TIMEOUT_US)
+    bench.run_until(lambda: any(map(is_release, bench.sent)))
+    bench.loses = is_release
+    bench.pass_time(TIMEOUT_US)
+    bench.decide()
+    bench.run_until(bench.is_bound)
+    bench.pool.send(next(filter(is_release, bench.sent))).result(TIMEOUT_S)
+    assert [each["name"] for each in bench.get(CLAIM, "gpu")["status"].get("reservedFor", ())] == ["g0"]
 
 
 def _with_binding_conditions(pool):

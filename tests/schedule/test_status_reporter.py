@@ -3,6 +3,7 @@
 import copy
 import math
 from collections import deque
+from typing import NamedTuple
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -34,6 +35,7 @@ from ganger.schedule.actuator import TurnContext
 from ganger.schedule.api_requests import ServerAnswer, no_response_placeholder
 from ganger.schedule.kube_events import BURST, EventWriter
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
+from ganger.schedule.status_patches import StatusPatches
 from ganger.schedule.status_reporter import (
     CAUSE_TIMEOUT_US,
     REMIND_EVERY_US,
@@ -207,6 +209,41 @@ def test_new_leader_patches_only_pods_whose_status_differs(world):
     world.settle()
     assert world.server.patches == ["g0", "g1", "g2", "g1"]
     assert world.server.objects["Pod", "ml/g1"]["status"]["nominatedNodeName"] is None
+
+
+class _Nomination(NamedTuple):
+    uid: str
+    node: str | None
+    api_paths = ("/api/v1/namespaces/ml/pods/g0",)
+
+    def status_patch(self, found):
+        is_right = found.get("status", {}).get("nominatedNodeName") == self.node
+        return {} if is_right else {"nominatedNodeName": self.node}
+
+
+@pytest.mark.parametrize("answer", [refusal(500, "request timed out"), no_response_placeholder("lost")])
+def test_outdated_patch_that_is_stored_late_is_corrected(world, answer):
+    patches, server = StatusPatches("Pods"), world.server
+
+    def run(seconds):
+        for _ in range(seconds):
+            server.serve_all()
+            world.now += SECOND
+            patches.advance(server, world.now)
+
+    world.put(*_gang(1, 1))
+    pod = server.objects["Pod", "ml/g0"]
+    patches.set_desired("ml/g0", _Nomination(pod["metadata"]["uid"], "n"))
+    run(2)
+    server.fail(0, answer, arrives_later=True)
+    late = server.requests.pop()
+    patches.set_desired("ml/g0", _Nomination(pod["metadata"]["uid"], None))
+    run(30)
+    server.requests.append(late)
+    server.serve_all()
+    assert server.objects["Pod", "ml/g0"]["status"]["nominatedNodeName"] == "n"
+    run(10)
+    assert server.objects["Pod", "ml/g0"]["status"]["nominatedNodeName"] is None
 
 
 def test_repeated_failure_updates_event_series_and_is_explained_once(world):

@@ -7,7 +7,7 @@ another writer's change. Source: kube-scheduler 1.37, PreBind, Unreserve.
 
 from collections.abc import Collection, Generator, Mapping, Sequence
 from http import HTTPStatus
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
@@ -33,6 +33,8 @@ from ganger.schedule.api_requests import MERGE_PATCH, ServerAnswer, WriteRequest
 
 WriteSteps: TypeAlias = Generator[WriteRequest, ServerAnswer, None]
 _Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]
+
+_KEPT_ANNOTATION: Final = "ganger.dev/reservation-kept"
 
 
 class WriteFailed(GangerError):
@@ -81,6 +83,7 @@ def reserve_claim(
         if _allocated_device_ids(allocation) != _allocated_device_ids(dump_allocation(wanted.allocation)):
             raise WriteFailed(f"ResourceClaim {wanted.key} has got other devices meanwhile")
         if not missing:
+            yield from _invalidate_sent_releases(claim)
             return
     elif not is_new:
         raise WriteFailed(f"ResourceClaim {wanted.key} has lost its devices meanwhile")
@@ -97,6 +100,12 @@ def reserve_claim(
                 RESOURCE_CLAIM, claim, {"finalizers": [*finalizers, DELETE_PROTECTION]}
             )
     yield from _patch_object(RESOURCE_CLAIM, claim, {}, status=change)
+
+
+def _invalidate_sent_releases(claim: Json) -> _Exchange:
+    """Change the claim's resourceVersion, so that a release which got no clear answer cannot be stored."""
+    annotations = {_KEPT_ANNOTATION: claim["metadata"]["resourceVersion"]}
+    return _patch_object(RESOURCE_CLAIM, claim, {"annotations": annotations})
 
 
 def unreserve_claim(key: str, uid: str, users: Collection[str]) -> WriteSteps:
@@ -149,7 +158,7 @@ def _patch_object(kind: Kind, read: Json, metadata: Json, **parts: Json) -> _Exc
 
 
 def _write_failed_error(reason: str, answer: ServerAnswer) -> WriteFailed:
-    return WriteFailed(reason, may_pass=answer.code == HTTPStatus.CONFLICT or not answer.is_permanent_refusal)
+    return WriteFailed(reason, may_pass=not answer.is_permanent_refusal)
 
 
 def _object_path(kind: Kind, key: str) -> str:
