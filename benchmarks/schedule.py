@@ -3,7 +3,8 @@
 A scheduler has read the cluster and bound one Pod. It is paused while the Pods are created. The time runs
 from then until a watch has shown every binding. Only one scheduler runs at a time.
 The reference for the cpu in that time is the program that the variable `BASELINE` names, such as the `ganger`
-of the last release. Without it, the reference is kube-scheduler.
+of the last release. Without it, the reference is kube-scheduler. ganger runs with its default policy, `gpu`,
+and `BASELINE` is told to use that policy.
 
 A start is the time from a new process to the binding of a Pod that waits. A takeover begins when the leader
 has released its lease.
@@ -17,7 +18,9 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, closing
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -26,7 +29,7 @@ import psutil
 from benchmarks import kube
 from benchmarks.harness import THE_COST, Row
 from ganger.testing.manifests import Manifest, pod
-from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
+from support.api_servers.real_api_server import HOW_TO_INSTALL, free_port, has_programs, wait_until
 from support.commands.serving import GANGER
 from support.real_cluster.cluster import RealCluster, gang_labels, node_of, paused, real_cluster
 
@@ -65,7 +68,8 @@ def binding(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) 
                 costs["kube-scheduler"].append(_cost_to_bind(cluster, process, "default-scheduler", gangs))
             for name, program in programs.items():
                 store = f"{folder}/{name}-{run}.db"
-                with cluster.ganger(store, "--policy", "gpu", program=program) as process:
+                options = ("--policy", "gpu") if name == "BASELINE" else ()
+                with cluster.ganger(store, *options, program=program) as process:
                     costs[name].append(_cost_to_bind(cluster, process, "ganger", gangs))
                 cluster.client.delete(LEASE).raise_for_status()  # or the next store has to wait for it
             for name, each in costs.items():
@@ -132,15 +136,24 @@ def _seconds_to_take_over(cluster: RealCluster, store: str) -> float:
     with cluster.ganger(store) as leader:
         cluster.create(pod("first", schedulerName="ganger"))
         _bound_at(cluster, "first")
-        standbys = cluster.notes().count("this replica waits")
-        with cluster.ganger(store) as standby:
-            wait_until(lambda: cluster.notes().count("this replica waits") > standbys, "a replica waits")
+        port = free_port()
+        with cluster.ganger(store, "--metrics-port", str(port)) as standby:
+            wait_until(lambda: _is_ready(port), "the standby is ready")
             with paused(standby):
                 leader.terminate()
                 leader.wait()
                 cluster.create(pod("second", schedulerName="ganger"))
             start = time.perf_counter()
             return _bound_at(cluster, "second") - start
+
+
+def _is_ready(port: int) -> bool:
+    with closing(HTTPConnection("127.0.0.1", port)) as connection:
+        try:
+            connection.request("GET", "/readyz")
+        except ConnectionRefusedError:
+            return False
+        return connection.getresponse().status == HTTPStatus.OK
 
 
 def _bound_at(cluster: RealCluster, name: str) -> float:
