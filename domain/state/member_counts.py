@@ -33,8 +33,7 @@ class MemberCounts:
 
     def lasting(self, leaf: str) -> int:
         """The `placed` Pods that are not terminating or on a deleted node. The policy `gpu` goes by this."""
-        placed = map(self._pods.__getitem__, self._members.get(leaf, _NO_MEMBERS).bound)
-        return sum(pod.deletion is None and pod.node not in self._absent_nodes for pod in placed)
+        return len(self._lasting_keys(leaf))
 
     def lasting_or_pending(self, leaf: str) -> int:
         """The `lasting` Pods, and the pending Pods that are not terminating: the most that could run."""
@@ -47,12 +46,13 @@ class MemberCounts:
 
     def placed_with_followers(self, leaf: str) -> int:
         """The `placed` Pods, and the workers that are created once a placed leader has its node."""
-        placed, lacks = (
-            self._members.get(leaf, _NO_MEMBERS).bound,
-            self._gpu.vacancies.get(f"{POD_GROUP}/{leaf}"),
-        )
-        expected = () if lacks is None else lacks.expected
-        return len(placed) + sum(each.node is None and each.pod in placed for each in expected)
+        placed = self._members.get(leaf, _NO_MEMBERS).bound
+        return len(placed) + self._followers_of(leaf, placed)
+
+    def lasting_with_followers(self, leaf: str) -> int:
+        """The `lasting` Pods, and the workers that are created once a lasting leader has its node."""
+        lasting = self._lasting_keys(leaf)
+        return len(lasting) + self._followers_of(leaf, lasting)
 
     def working(self, leaf: str) -> int:
         """The `placed` Pods, except those that the policy `gpu` has found stuck in Terminating."""
@@ -66,6 +66,15 @@ class MemberCounts:
     def working_or_succeeded(self, leaf: str) -> int:
         """With fewer than its minimum, a gang that has started is broken."""
         return self.working(leaf) + self.succeeded(leaf)
+
+    def _lasting_keys(self, leaf: str) -> set[str]:
+        placed = map(self._pods.__getitem__, self._members.get(leaf, _NO_MEMBERS).bound)
+        return {pod.key for pod in placed if pod.deletion is None and pod.node not in self._absent_nodes}
+
+    def _followers_of(self, leaf: str, leaders: Container[str]) -> int:
+        lacks = self._gpu.vacancies.get(f"{POD_GROUP}/{leaf}")
+        expected = () if lacks is None else lacks.expected
+        return sum(each.node is None and each.pod in leaders for each in expected)
 
     @cached_property
     def _succeeded(self) -> Counter[str | None]:

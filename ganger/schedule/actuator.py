@@ -79,8 +79,10 @@ def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
     leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
     chains = [chain for chain in map(state.chain_to_root, leaves) if chain.flaw is None]
     groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
+    counts = state.member_counts()
+    count_members = counts.placed_with_followers if state.policy is None else counts.lasting_with_followers
     for group in groups.values():
-        if not state.forest.tree(group).has_minimum(state.member_counts().placed_with_followers):
+        if not state.forest.tree(group).has_minimum(count_members):
             return f"{group.kind} {group.key} has lost members before they were bound"
     return None
 

@@ -71,6 +71,25 @@ def test_a_gang_that_loses_a_member_before_the_barrier_is_not_bound(world, add, 
     assert (world.server.nodes_of_pods(), world.state.assumed) == ({}, {})
 
 
+@pytest.mark.parametrize(
+    ("gpu", "is_bound"), [(None, True), (GpuPolicy(), False)], ids=["kube-scheduler", "gpu"]
+)
+def test_new_leader_counts_a_lost_member_only_under_kube_scheduler(world, gpu, is_bound):
+    world.commit([SchedulerConfigured(gpu=gpu)])
+    world.server.put({**world.server.objects["Node", "n"], "metadata": {"name": "other"}})
+    world.add_native_gang("g", 2)
+    world.server.edit("Pod", "ns/g-0", "spec", nodeName="other")
+    world.server.edit("Node", "other", "spec", unschedulable=True)
+    world.watch()
+    world.decide()
+    assert list(world.state.assumed) == ["ns/g-1"]
+    world.server.remove("Node", "other")
+    world.watch()
+    world.restart()
+    world.run(seconds=1)
+    assert ("ns/g-1" in world.server.nodes_of_pods()) == is_bound
+
+
 @ALL_KINDS
 def test_pods_assumed_before_a_crash_are_bound_after_restart(world, add):
     add(world, "g", 3)
