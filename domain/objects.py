@@ -365,7 +365,7 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     disrupted_whole: bool = False
     """Disruption mode `all`: its Pods are evicted together or not at all (KEP-5710)."""
     disruption: StatusCondition | None = None
-    """DisruptionTarget: the scheduler has evicted it as a whole."""
+    """DisruptionTarget: True once the scheduler has evicted it as a whole, and False once it runs again."""
     kind: str = POD_GROUP
     foreign: bool = False
     """A gang of another system: its Pods need not agree with it, nor with each other."""
@@ -395,6 +395,10 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     @property
     def subject(self) -> str:
         return f"{self.kind}/{self.key}"
+
+    @property
+    def is_disrupted(self) -> bool:
+        return self.disruption is not None and self.disruption.status == "True"
 
     @property
     def parent_key(self) -> str | None:

@@ -35,6 +35,7 @@ RULES = 11
     policy `gpu`.
 11: under the policy `gpu`, a terminating member does not count towards its gang's minimum, and a gated job
     loses its nominated nodes after `holdForLostMember`.
+    Under both policies, the attempt that gives a preempted group its minimum ends its DisruptionTarget.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
@@ -66,6 +67,12 @@ def has_earlier_rules(scheduler: str) -> bool:
     """Whether a logged ganger version used an older revision of the scheduling rules than this program."""
     rules = parse_rules_revision(scheduler)
     return rules is not None and rules < RULES
+
+
+def ends_disruptions(scheduler: str) -> bool:
+    """Whether a logged ganger version ends the DisruptionTarget of a group that runs again (revision 11)."""
+    rules = parse_rules_revision(scheduler)
+    return rules is not None and rules >= 11
 
 
 def predates_logged_holds(scheduler: str) -> bool:

@@ -9,12 +9,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.events import FILTER_FAILED, Advised, GroupAttempted
-from ganger.domain.kube.messages import FITTED_PREFIX
+from ganger.domain.kube.messages import FITTED_PREFIX, PREEMPTED
 from ganger.domain.objects import POD_GROUP, Pod, StatusCondition
 from ganger.domain.queue.queue import OWN_PLUGIN, Entity
+from ganger.domain.scheduler_version import ends_disruptions
 from ganger.domain.state.group_forest import MAX_TREE_LEVELS, ParentChain, ParentChainFlaw
 from ganger.domain.state.state import State
 
+SCHEDULED: Final = "Scheduled"
 UNSCHEDULABLE: Final = "Unschedulable"
 SCHEDULER_ERROR: Final = "SchedulerError"
 
@@ -56,13 +58,15 @@ def set_conditions_after_attempt(state: State, attempt: GroupAttempted, position
         if group is not None and not (group.condition is not None and group.condition.status == "True"):
             before = group.condition
             if group_result.status == "Success":
-                group.condition = StatusCondition("True", "Scheduled", "", at)
+                group.condition = StatusCondition("True", SCHEDULED, "", at)
             else:
                 group.condition = _false_condition(
                     before, condition_reason_for_status(group_result.status), group_result.message, at
                 )
             if group.condition != before:
                 group.revision = position
+    if attempt.outcome == "scheduled":
+        _end_disruptions(state, attempt, position)
     for keys, reason, message in pod_condition_messages(attempt):
         cache: dict[tuple[StatusCondition | None, int], StatusCondition] = {}
         for key in keys:
@@ -76,6 +80,26 @@ def set_conditions_after_attempt(state: State, attempt: GroupAttempted, position
                 if after != was:
                     pod = state.writable_pod(key)
                     pod.condition, pod.revision = after, position
+
+
+def _end_disruptions(state: State, attempt: GroupAttempted, position: int) -> None:
+    """Set DisruptionTarget to False on each preempted group to which `attempt` gives its minimum again.
+
+    The API defines the condition as "about to be terminated". kube-scheduler 1.37 never writes it on a group,
+    so it has no rule for the end. Terminating members do not count here, under any policy.
+    """
+    placed = {found.group: found.placed for found in attempt.groups if found.status == "Success"}
+
+    def count_members(leaf: str) -> int:
+        return state.member_counts().lasting(leaf) + placed.get(f"{POD_GROUP}/{leaf}", 0)
+
+    for group in filter(None, map(state.group_of, placed)):
+        was_preempted = group.disruption is not None and group.disruption.reason == PREEMPTED
+        if not was_preempted or not ends_disruptions(attempt.scheduler):
+            continue
+        if state.forest.tree(group).has_minimum(count_members):
+            group.disruption = StatusCondition("False", SCHEDULED, "", attempt.at)
+            group.revision = position
 
 
 def _false_condition(

@@ -6,6 +6,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import (
     DISRUPTION_TARGET,
@@ -18,7 +19,7 @@ from ganger.domain.objects import (
 from ganger.domain.queue.queue import Entity, Lane
 from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
 from ganger.domain.scheduling.gpu.reservations import active_reservations
-from ganger.domain.state.conditions import UNSCHEDULABLE
+from ganger.domain.state.conditions import SCHEDULED, UNSCHEDULABLE
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.interpreting.workloads.controllers.node_pools import read_node_pools
@@ -210,10 +211,17 @@ class DesiredGroupStatus(NamedTuple):
         wanted, scheduled = {}, f"{self.kind}InitiallyScheduled"
         if self.scheduled is not None and find_condition(found, scheduled).get("status") != "True":
             wanted[scheduled] = self.scheduled  # once it is True, it stays so
-        if self.disruption is not None and not has_disruption_target(found):
+        if self.disruption is not None and _may_replace_disruption(found, self.disruption):
             wanted[DISRUPTION_TARGET] = self.disruption
         conditions = changed_conditions(found, wanted)
         return {"conditions": conditions} if conditions else {}
+
+
+def _may_replace_disruption(found: Mapping[str, Any], wanted: StatusCondition) -> bool:
+    """A preemption replaces no disruption that is under way. Its end replaces only a preemption."""
+    if wanted.status == "True":
+        return not has_disruption_target(found)
+    return find_condition(found, DISRUPTION_TARGET).get("reason") == PREEMPTED
 
 
 def desired_group_status(state: State, group: Group) -> DesiredGroupStatus | None:
@@ -228,13 +236,17 @@ def desired_group_status(state: State, group: Group) -> DesiredGroupStatus | Non
     if scheduled is not None and scheduled.status == "True" and not _is_quorum_bound(state, group):
         scheduled = None
     disruption = group.disruption
-    if disruption is not None and not is_own_preemption(
-        disruption.reason, disruption.message, state.schedules
-    ):
+    if disruption is not None and not _is_disruption_to_write(state, group, disruption):
         disruption = None
     if scheduled is None and disruption is None:
         return None
     return DesiredGroupStatus(group.kind, group.key, group.uid, scheduled, disruption)
+
+
+def _is_disruption_to_write(state: State, group: Group, disruption: StatusCondition) -> bool:
+    if group.is_disrupted:
+        return is_own_preemption(disruption.reason, disruption.message, state.schedules)
+    return disruption.reason == SCHEDULED
 
 
 def _is_quorum_bound(state: State, group: Group) -> bool:

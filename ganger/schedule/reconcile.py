@@ -14,6 +14,7 @@ from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.objects import DISRUPTION_TARGET
+from ganger.domain.state.conditions import SCHEDULED
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
 from ganger.interpreting.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
@@ -117,6 +118,8 @@ class BatchReconciler:
                 return False
             found = state.pods.get(key) if kind == POD.name else state.group_of(verdict.subject)
             known = None if found is None or found.uid != verdict.uid else found.disruption
+            if known is not None and known.reason == SCHEDULED and verdict.reason == PREEMPTED:
+                return True  # the group runs again, and the end of its preemption is not written yet
             return known is not None and (known.status, known.reason) == (verdict.status, verdict.reason)
         if verdict.condition == ADMITTED:
             return False

@@ -423,6 +423,28 @@ def test_a_pod_group_is_scheduled_when_its_pods_are_bound(world):
     assert reason() == "Scheduled"
 
 
+def test_disruption_target_of_a_group_turns_false_when_it_is_placed_again(world):
+    group = {
+        "apiVersion": "scheduling.k8s.io/v1alpha3",
+        "kind": "PodGroup",
+        "metadata": {"name": "g", "namespace": "ml", "uid": "uid-g"},
+        "spec": {"schedulingPolicy": {"gang": {"minCount": 1}}, "disruptionMode": {"all": {}}},
+    }
+    member = {"schedulingGroup": {"podGroupName": "g"}}
+
+    def status():
+        world.decide()
+        world.settle()
+        return world.condition("ml/g", "PodGroup", "DisruptionTarget")["status"]
+
+    world.put(group, _pod("ml/g0", 5, nodeName="n", **member), _pod("ml/high", 5, priority=9))
+    assert status() == "True"
+    world.put({**NODE, "metadata": {"name": "m"}}, {**NODE, "metadata": {"name": "o"}})
+    assert status() == "True"
+    world.put(_pod("ml/g1", 5, **member))
+    assert status() == "False"
+
+
 def test_externally_removed_pod_group_disruption_condition_is_not_restored(world):
     group = {
         "apiVersion": "scheduling.k8s.io/v1alpha3",

@@ -272,7 +272,7 @@ def _group_fields_to_compare(state: State, group: Group) -> Facets:
             "members": _format_member_counts(state, group),
             "heldNodes": _format_held_nodes(state, group.subject),
             "scheduled": _condition_reason_or_status(group.condition),
-            "evicted": _condition_reason_or_status(group.disruption),
+            "evicted": _condition_reason_or_status(group.disruption) if group.is_disrupted else None,
             "terminating": None if group.deletion is None else rfc3339_micro(group.deletion.at),
             "priority": str(group.priority),
             "parent": group.parent,

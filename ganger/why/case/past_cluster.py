@@ -190,7 +190,8 @@ class PastCluster:
         """
         if not isinstance(record, Pod | Group):
             return None
-        is_marked = record.disruption is not None or self._runs_below_minimum(record)
+        is_disrupted = record.is_disrupted if isinstance(record, Group) else record.disruption is not None
+        is_marked = is_disrupted or self._runs_below_minimum(record)
         if not is_marked and (self.state.policy is None or isinstance(record, Pod)):
             return None
         subject = record.subject if isinstance(record, Pod) else self._eviction_event_subject(record)

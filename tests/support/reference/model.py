@@ -497,6 +497,8 @@ class Model:
         for subject, said in outcome.groups.items():
             kind, _, key = subject.partition("/")
             self._write_group(self._groups_of(kind)[key], INITIALLY[kind], said)
+            if kind == "PodGroup" and said.reason == SUCCESS and outcome.verdict == SUCCESS:
+                self._end_disruption(key)
         for key in self._to_evict(outcome):
             self._evict(self.pods[key], entity)
         self._requeue(record, outcome)
@@ -593,6 +595,15 @@ class Model:
             group.conditions[condition] = Condition("True", "Scheduled", "")
         elif before is None or before.status != "True":
             group.conditions[condition] = Condition("False", said.reason, said.message)
+
+    def _end_disruption(self, key: str) -> None:
+        """A preempted group is no target any more once enough of its Pods have nodes and stay there."""
+        group = self.groups[key]
+        gang = group.manifest["spec"]["schedulingPolicy"].get("gang") or {"minCount": 1}
+        on_nodes = [pod for pod in self.scheduled(key) if pod.node in self.nodes]
+        staying = [pod for pod in on_nodes if "deletionTimestamp" not in pod.manifest["metadata"]]
+        if "DisruptionTarget" in group.conditions and len(staying) >= gang["minCount"]:
+            group.conditions["DisruptionTarget"] = Condition("False", "Scheduled", "")
 
     def _evict(self, pod: Pod, preemptor: str) -> None:
         """Mark a victim; it keeps its room until whoever plays the kubelet says that it has ended."""
