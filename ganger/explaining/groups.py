@@ -50,7 +50,7 @@ def explain_group(question: Question, group: Group) -> Analysis:
         attempt=None if question.attempt is None else summarize_attempt(question.attempt),
         bound=_pods_by_node(question, bound),
         since=_last_binding_time(bound),
-        evicted=build_eviction(question, whole=group.disruption is not None),
+        evicted=build_eviction(question, whole=group.is_disrupted),
     )
     if entity is None:
         return with_group_tree_and_cause(
@@ -70,11 +70,7 @@ def _explain_group_not_waiting(
     on_nodes, over = sum(len(each.pods) for each in analysis.bound), sum(ended[leaf] for leaf in leaves)
     if on_nodes or over:
         short = "" if over else below_minimum_note(state, group)
-        parts = (
-            [f"{describe_running_members(on_nodes, members_awaiting_binding(state, group))}{short}"]
-            if on_nodes
-            else []
-        )
+        parts = [f"{describe_running_members(state, group)}{short}"] if on_nodes else []
         parts += [f"{over} finished"] if over else []
         return replace(
             analysis,
@@ -100,10 +96,9 @@ def _explain_waiting_group(question: Question, analysis: Analysis, group: Group,
     state = question.state
     stands = question.next_step or describe_next_attempt(state, entity, question.now)
     if analysis.bound:
-        on_nodes = sum(len(each.pods) for each in analysis.bound)
         leaves = state.leaf_group_keys(group.kind, group.key)
         waiting = sum(len(state.members_of(leaf).pending) for leaf in leaves)
-        running = describe_running_members(on_nodes, members_awaiting_binding(state, group))
+        running = describe_running_members(state, group)
         stands = f"{running}, {waiting} pending{_assumed_and_terminating_note(state, group)}; {stands}"
     analysis = replace(
         with_scheduling_queue_state(question, analysis, entity),

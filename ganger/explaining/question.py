@@ -1,7 +1,6 @@
 """The input of analyses, and common parts for Pods and groups."""
 
 from collections import Counter
-from collections.abc import Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -105,7 +104,18 @@ def build_quorum(question: Question, group: Group) -> Quorum:
         missing=lacking,
         ready=UNSET if group.kind == POD_GROUP else state.forest.count_ready_children(group.key),
         assumed=_count_assumed_members(state, group) or UNSET,
+        terminating=_count_terminating_members(state, group) or UNSET,
     )
+
+
+def _count_terminating_members(state: State, group: Group) -> int:
+    """Count the bound Pods that are terminating, or the groups that have their minimum only with those."""
+    if group.kind == POD_GROUP:
+        bound = state.bound_pods_below(group.kind, group.key)
+        return sum(pod.deletion is not None and pod.assumed is None for pod in bound)
+    children = (child.group for child in state.forest.tree(group).children)
+    bound_children = (each for each in children if not members_awaiting_binding(state, each))
+    return sum(state.has_minimum(each) and not state.has_lasting_minimum(each) for each in bound_children)
 
 
 def _count_assumed_members(state: State, group: Group) -> int:
@@ -211,8 +221,11 @@ def members_awaiting_binding(state: State, group: Group) -> list[Pod]:
     return [pod for pod in on_nodes if pod.key in state.assumed]
 
 
-def describe_running_members(on_nodes: int, assumed: Sequence[Pod]) -> str:
-    running = f"{count_noun(on_nodes - len(assumed), 'member')} running"
+def describe_running_members(state: State, group: Group) -> str:
+    """Count the members that run, without the terminating ones, and those that wait for their binding."""
+    on_nodes, assumed = state.bound_pods_below(group.kind, group.key), members_awaiting_binding(state, group)
+    staying = sum(pod.deletion is None and pod.key not in state.assumed for pod in on_nodes)
+    running = f"{count_noun(staying, 'member')} running"
     return f"{running}, {len(assumed)} decided but not bound" if assumed else running
 
 

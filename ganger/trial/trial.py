@@ -36,6 +36,7 @@ from ganger.interpreting.findings.edits import (
 from ganger.interpreting.workloads.jobs.daemon_pods import daemon_wait_events
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
+from ganger.trial.lasting_nominations import pods_with_lasting_nomination
 from ganger.trial.setbacks import extend_node_skips_and_pauses, is_termination_overdue
 from ganger.worker.cluster import Cluster
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex, folding_simulated_events
@@ -197,9 +198,10 @@ class Trial:
             self._run_controllers(EphemeralVolumeController, about=added)
 
     def release_claims_and_reservations(self) -> None:
-        """Free the devices and volumes of ended Pods, and the nodes that are nominated or reserved."""
+        """Free the devices and volumes of ended Pods, and the nodes that are reserved only for a time."""
         state = self._writable_state()
-        for key in list(state.nominated):
+        lasting = {pod.key for pod in pods_with_lasting_nomination(state)}
+        for key in [key for key in state.nominated if key not in lasting]:
             state.nominate(state.writable_pod(key), None)
         state.gpu.holds, state.gpu.vacancies, state.gpu.lost_replicas = {}, {}, {}
         if state.devices.claims or state.volumes.claims:

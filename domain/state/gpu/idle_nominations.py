@@ -39,29 +39,33 @@ def _has_nominated_pod(state: State, entity: Entity) -> bool:
 
 def expired_nomination_events(state: State, now: int) -> list[PodNominated]:
     """Return an event that ends each nomination that has expired, the oldest Pod first."""
-    expired = [state.pods[key] for key, expiry in _expiry_times(state).items() if expiry <= now]
+    expired = [state.pods[key] for key, expiry in nomination_expiry_times(state).items() if expiry <= now]
     expired.sort(key=lambda pod: pod.arrival)
     return [PodNominated(group=pod.group, node=None, pod=pod.key, uid=pod.uid) for pod in expired]
 
 
 def next_nomination_expiry(state: State) -> int | None:
     """Return when the next nomination expires, unless its job changes. The time can be in the past."""
-    return min((expiry for expiry in _expiry_times(state).values() if expiry <= LATEST), default=None)
+    return min(
+        (expiry for expiry in nomination_expiry_times(state).values() if expiry <= LATEST), default=None
+    )
 
 
 def ends_expired_nomination(state: State, event: PodNominated, at: int) -> bool:
     """Whether `event`, logged at the time `at`, ends a nomination that had expired by then."""
-    expiry = _expiry_times(state).get(event.pod)
+    expiry = nomination_expiry_times(state).get(event.pod)
     return event.node is None and expiry is not None and expiry <= at
 
 
-def _expiry_times(state: State) -> dict[str, int]:
+def nomination_expiry_times(state: State) -> dict[str, int]:
     """Return when the nomination of each Pod that cannot start expires, by the Pod's key."""
     if state.policy is None or not state.nominated:
         return {}
     keep_us = state.policy.hold_for_lost_member_us or 0
     return state.cached(
-        _expiry_times, state.position, lambda: {key: since + keep_us for key, since in _idle_pods(state)}
+        nomination_expiry_times,
+        state.position,
+        lambda: {key: since + keep_us for key, since in _idle_pods(state)},
     )
 
 

@@ -88,6 +88,7 @@ class EventRun:
     subject, and how many objects have had that name so far. `spared` has the Pods whose eviction was
     cancelled. `new_minimum` is set if the events set or change the PodGroup's minCount. `is_of_others`
     marks a change elsewhere in the subject's tree, which matters only if it changes the cause of a wait.
+    `ends_nominations` marks Pods that lost their nominated nodes without an attempt of their own.
     """
 
     first: StoredEvent
@@ -98,6 +99,7 @@ class EventRun:
     change: ObservedChange | None
     is_of_subject: bool
     is_of_others: bool = False
+    ends_nominations: bool = False
     new_minimum: int | None = None
     payloads: list[ev.Payload] = field(default_factory=list)
     objects: list[tuple[str, int]] = field(default_factory=list)
@@ -193,7 +195,9 @@ class EventRun:
                 return first.status != "False" or not (first.reason or first.message)
             case ev.GroupAttempted():
                 return first.outcome == "scheduled"
-            case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
+            case ev.PodNominated():
+                return not self.ends_nominations
+            case ev.Advised() | ev.PodAssumed() | ev.Updated():
                 return self.new_minimum is None
             case _ if self._pod_problems == {PodProblem.FAILED}:
                 return True  # without a reason, it repeats the Pod's phase
@@ -284,6 +288,8 @@ class EventRun:
         if self._split_event_type_name is None:
             return f"{count_noun(len(self.payloads), 'event')} of type {self.first.type}"
         (kind, ending), count = self._split_event_type_name, len(set(self.objects))
+        if self.ends_nominations:
+            return f"{count_noun(count, kind)} lost {by_count(count, 'its', 'their')} nomination"
         happened = "released" if self._is_release else _VERBS[ending]
         return f"{count_noun(count, kind)} {by_count(count, 'was', 'were')} {happened}"
 
@@ -336,6 +342,7 @@ def group_into_runs(
     versions = ObjectVersions(subject, None)
     is_only_recorded = find_recorded_kind(Ref.parse(subject).kind) is not None
     last_batch, last_at, generations = 0, 0, Generations()
+    attempt_batch = 0
     run: EventRun | None = None
     for stored in events:
         payload, batch = (
@@ -386,6 +393,10 @@ def group_into_runs(
                 stored, stored, batch, stored.position, findings, change, about == own
             )
             runs.append(run)
+        if isinstance(payload, ev.GroupAttempted):
+            attempt_batch = batch
+        if isinstance(payload, ev.PodNominated) and not cluster.state.is_observe_only:
+            run.ends_nominations = payload.node is None and batch != attempt_batch
         created[about] += isinstance(payload, ev.Added | ev.PodAdded)
         run.add(stored, payload, (about, created[about]))
         if pod_change is not None:
@@ -457,6 +468,8 @@ def _source_and_result_keys(
             return None, payload.entity
         case ev.PodUpdated():
             return None, pod_phase_in(payload) in TERMINAL_PHASES
+        case ev.PodNominated():
+            return None, payload.node is None
         case ev.PodStuck():
             return None, (payload.node, payload.unreachable)
         case ev.NodeRefused():

@@ -99,12 +99,15 @@ class Quorum(ExplanationPart, frozen=True, kw_only=True):
     """Only for a composite: how many of its groups have their own quorum."""
     assumed: int | UnsetType = UNSET
     """How many of the `scheduled` members still wait for volumes or devices. Left out if 0."""
+    terminating: int | UnsetType = UNSET
+    """How many of the `scheduled` members are terminating. Left out if 0."""
 
     @property
     def on_nodes(self) -> str:
-        """`3 running`, or `1 running, 2 decided`."""
-        running = f"{self.scheduled - (self.assumed or 0)} running"
-        return f"{running}, {self.assumed} decided" if self.assumed else running
+        """`3 running`, or `1 running, 2 decided, 1 terminating`."""
+        others = {"decided": self.assumed or 0, "terminating": self.terminating or 0}
+        running = f"{self.scheduled - sum(others.values())} running"
+        return ", ".join([running, *(f"{count} {word}" for word, count in others.items() if count)])
 
 
 class Attempt(ExplanationPart, frozen=True, kw_only=True):

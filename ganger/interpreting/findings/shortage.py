@@ -59,6 +59,7 @@ class Holder(NamedTuple):
     age: str
     stays: bool
     is_service: bool
+    is_terminating: bool = False
 
 
 class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):

@@ -517,7 +517,7 @@ def _describe_holder(holder: Holder) -> Phrase:
     if is_host_port(holder.resource):
         amount = f"on {count_noun(holder.amount, 'node')}"
     if holder.job is None:
-        return (f"its own Pods ({amount})",)
+        return (f"its own {'terminating ' if holder.is_terminating else ''}Pods ({amount})",)
     return holder.job, Private(holder.job, f" ({amount}{holder.age})", "")
 
 

@@ -18,7 +18,7 @@ from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.ending_jobs import latest_end_of
+from ganger.why.checks.awaited.ending_jobs import latest_end_of, pod_will_end
 from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for, scarcest_resource
 
 if TYPE_CHECKING:
@@ -41,7 +41,8 @@ def with_turn(case: Case, main: Finding) -> Finding:
     is_strict = queue is not None and queue.queueing_strategy == "StrictFIFO"
     others = [each for each in main.remedies if each.kind != Fix.WAIT_FOR_JOBS]
     waits = (each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS)
-    wait = next(waits, Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=("wait until running jobs finish",)))
+    plain_wait = _plain_wait_remedy(case)
+    wait = next(waits, plain_wait)
     rivals = set(wait.rivals)
     ahead = [each for each in competitors.ahead if is_strict or not wait.proved or each.subject in rivals]
 
@@ -52,10 +53,10 @@ def with_turn(case: Case, main: Finding) -> Finding:
     has_rivals_in_other_queues = queue is not None and rivals - {each.subject for each in competitors.behind}
     if ahead:
         phrase = _wait_behind_phrase(ahead, contested, is_strict=is_strict)
-        wait = replace(wait, phrase=phrase, is_open_ended=True)
+        wait = replace(wait, kind=Fix.WAIT_FOR_JOBS, phrase=phrase, is_open_ended=True)
     elif rivals and (gets_room_in_pieces or has_rivals_in_other_queues):
         later = join_first_few((Ref.parse(each),) for each in wait.rivals)
-        phrase = ("wait until running jobs finish, but ", *later, f" can take the {contested} first")
+        phrase = (*plain_wait.phrase, ", but ", *later, f" can take the {contested} first")
         wait = replace(wait, phrase=phrase, is_open_ended=True)
     else:
         wait = _with_time_or_rivals(case, wait)
@@ -68,6 +69,21 @@ def with_turn(case: Case, main: Finding) -> Finding:
         overtaking=overtakers and f"{overtakers} started before it",
         remedies=(_with_deadline_warning(case, wait), *others),
     )
+
+
+def _plain_wait_remedy(case: Case) -> Remedy:
+    """Return the advice to wait that names no job. It speaks of running jobs only if there are some."""
+    own = {pod.key for pod in case.job.bound}
+    is_any_terminating = False
+    for pod in case.state.bound_pods():
+        if pod.deletion is not None:
+            is_any_terminating = True
+        elif pod.key not in own and pod_will_end(case, pod):
+            return Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=("wait until running jobs finish",))
+    until = (
+        "the terminating Pods are gone" if is_any_terminating else "other jobs free what they have reserved"
+    )
+    return Remedy(kind=Fix.WAIT, phrase=(f"wait until {until}",))
 
 
 def _wait_behind_phrase(ahead: Sequence[Ref], contested: str, *, is_strict: bool) -> Phrase:

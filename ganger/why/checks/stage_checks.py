@@ -31,8 +31,9 @@ def _relevant_stages(case: Case) -> list[Stage]:
     state, job = case.state, case.job
     if state.observed is not None or state.read_objects:
         return list(Stage)
+    has_deleted_group = any(group.deletion for group in job.groups)
     can_block = {
-        Stage.CONTROLLER: bool(job.parts) or is_failed_group(case),
+        Stage.CONTROLLER: bool(job.parts) or is_failed_group(case) or has_deleted_group,
         Stage.QUEUE: any(group.foreign for group in job.groups),
         Stage.CREATION: bool(job.parts),
         Stage.STARTUP: any(pod.bound_to is not None for pod in job.pods),

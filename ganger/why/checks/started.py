@@ -193,14 +193,14 @@ def enough_pods_are_bound(case: Case) -> bool:
 def job_state_from_pods(case: Case) -> life.JobState:
     """Return the job's state (waiting, starting or running) from its bound and running Pods.
 
-    A terminating Pod that a controller will replace does not count as running.
+    A terminating Pod does not count as running if it is in a gang, or if a controller will replace it.
     """
     job = case.job
     is_replaced = bool(job.parts) and job.needed is not None
     bound = job.bound
-    running = [
-        pod for pod in bound if is_pod_running(case, pod) and not (is_replaced and pod.deletion is not None)
-    ]
+    misses_terminating_pods = is_replaced or bool(job.groups)
+    lasting = (pod for pod in bound if pod.deletion is None or not misses_terminating_pods)
+    running = [pod for pod in lasting if is_pod_running(case, pod)]
     if job.needed is not None:
         return (
             life.job_state_of(job.needed, len(bound), len(running)) if job.needed else life.JobState.RUNNING
@@ -240,7 +240,8 @@ def is_obviously_running(case: Case) -> bool:
     if not job.pods or job.missing or may_miss_runs(case) or _may_have_outdated_status(case):
         return False
     for pod in job.pods:
-        if pod.phase != "Succeeded" and not (is_pod_running(case, pod) and pod.node in state.node_records):
+        stays = pod.deletion is None and pod.node in state.node_records
+        if pod.phase != "Succeeded" and not (stays and is_pod_running(case, pod)):
             return False
     for part in job.parts:
         facts = part.facts

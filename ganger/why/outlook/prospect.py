@@ -33,10 +33,11 @@ from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.findings.shortage import NodeShortage
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.trial.lasting_nominations import pods_with_lasting_nomination
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.ending_jobs import pod_will_end
+from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
 from ganger.why.checks.awaited.idle_holders import is_new_gang_without_pods
 from ganger.why.checks.awaited.stalled_jobs import describe_job_time_limit, diagnose_stalled_job
 from ganger.why.checks.reported_cause import with_reported_cause
@@ -324,7 +325,9 @@ class EndsOfOtherJobs:
     def doubtful_jobs(self) -> list[Ref]:
         """The jobs that use nodes or quota, but are not known to run and end."""
         case = self._case
-        return [*users_of_nodes(case).doubtful, *(users_of_quota_alone(case) if self._with_quota else ())]
+        nominated = (running_job_of(case, pod) for pod in pods_with_lasting_nomination(case.state))
+        of_quota = users_of_quota_alone(case) if self._with_quota else ()
+        return list(dict.fromkeys((*users_of_nodes(case).doubtful, *nominated, *of_quota)))
 
     def best_prospect(self, job: Ref, test: Callable[[LaterCopy], Prospect]) -> Prospect:
         """Return the result of `test` on the first copy where waiting helps `job`, or else on the last."""

@@ -17,22 +17,24 @@ from ganger.why.checks.common.program_logs import remedy_prefix_unless_stalled
 class GangBelowMinimumCheck(Check):
     """A gang has bound members, but is below its minimum, because a binding failed or a member was lost.
 
-    Members that have succeeded count towards the minimum. The group can be `PartlyScheduled` with no Pod
-    pending. If its Pods have no controller, create the missing Pods.
+    Members that have succeeded count towards the minimum, and terminating members do not. The group can be
+    `PartlyScheduled` with no Pod pending. If its Pods have no controller, create the missing Pods.
     """
 
     codes = ("binding.short",)
     tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if not case.job.parts and (short := case.cached(gang_shortfall)) is not None:
-            # Of a single job, the checks of its controller report that.
+        # Of a single job, the checks of its controller report that.
+        short = None if case.job.parts else case.cached(gang_shortfall)
+        if short is not None and short.deleted_us is None:
             yield _missing_members_finding(case, short)
         entity = None if case.unit is None else case.unit.entity
         root = case.state.group_of(entity.name) if entity is not None and entity.is_short else None
         if root is None:
             return
-        bound = count_noun(len(case.state.bound_pods_below(root.kind, root.key)), "member")
+        on_nodes = case.state.bound_pods_below(root.kind, root.key)
+        bound = count_noun(sum(pod.deletion is None for pod in on_nodes), "member")
         needs = root.min_count if root.kind == POD_GROUP else count_noun(root.min_count, "whole group")
         yield Finding(
             code=self.codes[0],
@@ -51,6 +53,9 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     needs, noun = short.group.min_count, "Pod" if short.group.kind == POD_GROUP else "group"
     lacking = needs - short.counted
     summary = f"its gang is {count_noun(lacking, noun)} short of its minimum of {needs}"
+    if short.terminating:
+        are = by_count(short.terminating, "is", "are")
+        summary = f"{short.terminating} of its Pods {are} terminating, and {summary}"
     succeeded = [("Pods that have succeeded count toward the minimum",)] if short.has_succeeded else []
     missing = by_count(lacking, "the missing Pod", f"the {lacking} missing Pods")
     if short.group.kind != POD_GROUP:

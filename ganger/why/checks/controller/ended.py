@@ -28,6 +28,7 @@ from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
 from ganger.interpreting.workloads.reporters import kubelet
 from ganger.interpreting.workloads.stops.pod_names import PodNames
 from ganger.trial.setbacks import is_termination_overdue
+from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.first_failure import (
@@ -410,10 +411,11 @@ class JobDeletedCheck(Check):
     codes = (Code.CONTROLLER_DELETED,)
 
     def applies(self, case: Case) -> bool:
-        return bool(case.job.parts) and case.job.parts[0].ref == case.ref
+        return not case.job.parts or case.job.parts[0].ref == case.ref
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (when := case.cached(job_deletion_time)) is not None:
+        when = case.cached(job_deletion_time) if case.job.parts else _gang_deletion_time(case)
+        if when is not None:
             yield Finding(
                 code=Code.CONTROLLER_DELETED,
                 status=Effect.BLOCKS,
@@ -421,3 +423,9 @@ class JobDeletedCheck(Check):
                 clauses=((case.ref, f" was deleted at {when}"),),
                 remedies=(Remedy(kind=Fix.RESUBMIT, phrase=("submit it again",)),),
             )
+
+
+def _gang_deletion_time(case: Case) -> str | None:
+    """Return when a group without a job was deleted together with its Pods; None if it was not."""
+    short = case.cached(gang_shortfall)
+    return None if short is None or short.deleted_us is None else rfc3339(short.deleted_us)

@@ -21,7 +21,10 @@ from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.scheduling.evictions import is_preemption_overdue, is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
-from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
+from ganger.why.checks.scheduling.reserved_for_others import (
+    idle_nominations_in_the_way,
+    is_blocked_by_reservations,
+)
 from ganger.why.checks.scheduling.unplaced_pods import (
     blocking_group_of,
     describe_too_few_members,
@@ -72,6 +75,8 @@ class PodsDoNotFitCheck(Check):
         if any(map(was_binding_refused, unit.pods)) or unit.reported.mentions_refused_binding:
             return  # there was room: the stage `binding` has the cause
         if case.cached(is_blocked_by_reservations) or case.cached(is_blocked_by_avoided_nodes):
+            return
+        if case.cached(idle_nominations_in_the_way):
             return
         if is_preemption_withheld(case) or unit.lacks_needed_member:
             return

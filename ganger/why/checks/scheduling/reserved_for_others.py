@@ -1,4 +1,4 @@
-"""Under the policy `gpu`: room that the job could use is held or kept for another gang."""
+"""Room that the job could use is held, kept or nominated for another gang."""
 
 from collections.abc import Iterable, Iterator
 
@@ -31,6 +31,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
 from ganger.why.checks.scheduling.daemon_set_pods import daemon_pods_in_the_way
+from ganger.why.checks.scheduling.idle_nominations import idle_nominated_pods, idle_nomination_finding
 
 UNLOGGED_HOLDS_MESSAGE = "the release of ganger that rejected it did not log its reservations"
 
@@ -43,6 +44,8 @@ class ReservedForOthersCheck(Check):
 
     The finding says if an `activeDeadlineSeconds` would let the job start now. Naming the other gang needs
     the store of `ganger schedule`. In a log from before reservations were logged, the status is `unknown`.
+    A gang that has preempted and is then gated keeps its nominated nodes: under kube-scheduler until it is
+    complete or deleted, and under the policy `gpu` for `holdForLostMember`.
     See docs/reference/gpu-policy.md#holds.
     """
 
@@ -50,6 +53,8 @@ class ReservedForOthersCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if not (taken := case.cached(_blocking_reservations)):
+            if idle := case.cached(idle_nominations_in_the_way):
+                yield idle_nomination_finding(case, idle, jobs_owning_pods(case, idle))
             yield from _daemon_pod_findings(case)
             yield from _reported_reservation_findings(case)
             yield from _unlogged_reservation_findings(case)
@@ -163,6 +168,26 @@ def is_blocked_by_reservations(case: Case) -> bool:
     ) and not entity_fits_with_node_usage(
         state, entity, policy_of(state).node_usage_for(entity, pods, case.now)
     )
+
+
+def idle_nominations_in_the_way(case: Case) -> list[Pod]:
+    """Return the nominated Pods that cannot start, if the refused job fits only without them."""
+    state, unit = case.state, case.unit
+    if not state.nominated or unit is None or unit.scheduling_state is not SchedulingState.REFUSED:
+        return []
+    entity, preemption = unit.entity, unit.analysis.preemption
+    if entity is None or entity.gate is not None or (preemption is not None and preemption.victims):
+        return []
+    pods = pods_to_try(state, entity)
+    if not (idle := idle_nominated_pods(state, entity.priority, pods)):
+        return []
+
+    def fits_without(ignored: list[Pod]) -> bool:
+        usage = usage_with_nominated(state, entity.priority, [*pods, *ignored])
+        exclude_avoided_nodes(usage, case.cached(nodes_avoided_by_job))
+        return entity_fits_with_node_usage(state, entity, usage)
+
+    return idle if fits_without(idle) and not fits_without([]) else []
 
 
 def nodes_avoided_by_job(case: Case) -> dict[str, NodeRefusal | DeviceErrors]:

@@ -85,6 +85,7 @@ def find_holders(
                 age="" if is_service else for_duration_suffix(min(map(pod_start_time, pods)), case.now),
                 stays=occupants.stays(pod),
                 is_service=is_service,
+                is_terminating=all(each.deletion is not None for each in pods),
             )
             holders.append(holder)
     awaited = set(occupants.awaited)
