@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.policies import traces
 from benchmarks.startup import GANGER, usage_of
-from ganger.cli.policies import default_policy_config
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import KueueChange, LoadWorkload, load_of_trace
 from ganger.plan.run import simulate_load

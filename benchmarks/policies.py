@@ -7,7 +7,7 @@ from pathlib import Path
 from msgspec.structs import asdict
 
 from benchmarks.harness import Row
-from ganger.cli.policies import default_policy_config
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import Load, load_of_trace
 from ganger.plan.run import simulate_load

@@ -6,17 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
+from ganger.domain.kube.policy import POLICIES
 from ganger.questions.notes import warn
 
 if TYPE_CHECKING:
     from ganger.domain.events import SchedulerConfigured
-
-
-def default_policy_config(name: str) -> "SchedulerConfigured":
-    from ganger.domain.events import SchedulerConfigured
-
-    return SchedulerConfigured(gpu=GpuPolicy() if name == GPU else None)
 
 
 def read_scheduler_config(path: str) -> "SchedulerConfigured":
@@ -39,6 +33,8 @@ def policy_options(command: Callable[..., None]) -> Callable[..., None]:
     @click.option("--config", metavar="FILE", help="Schedule with this KubeSchedulerConfiguration.")
     @wraps(command)
     def choose(*args: Any, policy: str | None, config: str | None, **options: Any) -> None:
+        from ganger.domain.default_configuration import default_policy_config
+
         if policy is not None and config is not None:
             rule = (
                 "give --policy or --config, not both: in a configuration file, set the policy as "

@@ -34,12 +34,13 @@ class SchedulerRole(NamedTuple):
 class SchedulerHook(Protocol):
     """The steps that a scheduler adds to each iteration of the recorder's loop, while it is the leader.
 
-    `epoch` is the epoch of its lease.
+    `epoch` is the epoch of its lease. If the log is empty, `first_events` are written with its first event.
     """
 
     role: SchedulerRole
     epoch: int
     reconciler: Reconciler
+    first_events: Sequence[Payload]
 
     def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
         """Take note of the `arrivals` that the recorder has just written to the log."""

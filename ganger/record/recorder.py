@@ -240,8 +240,8 @@ class Recorder:
         self, identity: str, keep: Keep, lacks: Sequence[str], scope: ReadScope, minor: int
     ) -> RecordWriter:
         writer = partial(RecordWriter, self._cluster, identity, keep, lacks=lacks, scope=scope, minor=minor)
-        if self._hook is not None:
-            return writer(epoch=self._hook.epoch, reconciler=self._hook.reconciler)
+        if (hook := self._hook) is not None:
+            return writer(epoch=hook.epoch, reconciler=hook.reconciler, first_events=hook.first_events)
         require_no_scheduler(self._cluster)
         return writer()
 

@@ -53,7 +53,7 @@ class RecordWriter:
     """The sole writer of a recorded cluster's log. Not thread-safe.
 
     `identity` is the UID of kube-system, and `minor` the Kubernetes minor version, stored in a new log. A
-    scheduler also passes the `epoch` of its lease and a `reconciler`.
+    scheduler also passes the `epoch` of its lease, a `reconciler`, and the `first_events` of a new log.
 
     Raises Forbidden if the log belongs to another cluster, or another recorder has taken it over. A call can
     be retried after any StoreError except StoreWentBack.
@@ -70,6 +70,7 @@ class RecordWriter:
         minor: int = 0,
         epoch: int | None = None,
         reconciler: Reconciler = lambda _: iter,
+        first_events: Sequence[Payload] = (),
     ) -> None:
         cluster.is_recording = True
         self._cluster = cluster
@@ -87,7 +88,7 @@ class RecordWriter:
             minor=minor,
             minor_from="server" if minor else "none",
         )
-        is_new = self._write_first_event(first)
+        is_new = self._write_first_batch([first, *first_events])
         check_log_matches_recorder(cluster, identity, keep)
         written_at = self._pages.fence_earlier_recorders()
         self.written_at = None if is_new else written_at
@@ -176,13 +177,13 @@ class RecordWriter:
         scope = stated_scope(newest.scope, newest.lacks)
         return newest.scope_change_events(replace(scope, unreadable=unreadable))
 
-    def _write_first_event(self, first: ClusterObserved) -> bool:
+    def _write_first_batch(self, first: Sequence[Payload]) -> bool:
         """Write `first` if the log is empty; return whether it was."""
         cluster = self._cluster
         if not cluster.log.head().position:
             with suppress(Unfoldable):  # another process was faster
                 cluster.append_observed(
-                    [first], partial(self._pages.mark_stream_recorded, at=cluster.clock.now())
+                    first, partial(self._pages.mark_stream_recorded, at=cluster.clock.now())
                 )
                 return True
         cluster.refresh()

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.errors import GangerError
 from ganger.domain.events import (
     BindingCompleted,
@@ -20,6 +21,7 @@ from ganger.domain.events import (
     PodStuck,
     SchedulerConfigured,
 )
+from ganger.domain.kube.policy import GPU
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.gpu.idle_nominations import expired_nomination_events
@@ -60,6 +62,8 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import SERVER_LIMITS, Decider
 from ganger.worker.peers import new_process_name
 
+NEW_LOG_POLICY: Final = GPU
+
 # A replica puts its own configuration into the log once, and never over a change made since it started.
 #
 # So replicas with different configuration files do not overwrite each other again and again.
@@ -74,6 +78,14 @@ class ConfigApplier:
         self._at_start = cluster.state.config
         self._has_changed = False
         cluster.listen(self._note_config_change)
+
+    def config_of_new_log(self, scheduler: str) -> list[SchedulerConfigured]:
+        """Return the default configuration, unless the replica has its own.
+
+        It belongs in the log's first batch: after a crash, a log without it would pass for an older log.
+        """
+        is_default = self._wanted is None
+        return [default_policy_config(NEW_LOG_POLICY).for_scheduler(scheduler)] if is_default else []
 
     def config_to_commit(self) -> list[SchedulerConfigured]:
         """Return the configuration that a leader must commit before it decides, if any."""
@@ -302,6 +314,7 @@ class LeaderTerm:
         self.role = role
         self.epoch = lead.lease.epoch
         self.reconciler: Reconciler = BatchReconciler
+        self.first_events: Sequence[Payload] = configuring.config_of_new_log(role.name)
         self._cluster = cluster
         self._lead = lead
         self._requests = requests

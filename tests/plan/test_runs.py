@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 import pytest
 
-from ganger.cli.policies import default_policy_config
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.stored_manifests import RUN_SECONDS, parse_pod_template_spec

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from ganger.cli.policies import default_policy_config
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.gpus.cards import CARD

@@ -238,6 +238,28 @@ def test_a_configuration_is_logged_before_the_next_decision_if_it_differs(
     assert replica.cluster.state.config == configs[-1].for_scheduler("ganger")
 
 
+@pytest.mark.parametrize(
+    ("is_new", "config", "policy"),
+    [
+        pytest.param(True, None, "gpu", id="a new log"),
+        pytest.param(True, SchedulerConfigured(), "kube-scheduler", id="a new log with another policy"),
+        pytest.param(False, None, "kube-scheduler", id="a log without a configuration"),
+    ],
+)
+def test_only_a_new_log_gets_the_policy_gpu_by_default(world, sqlite_path, is_new, config, policy):
+    if not is_new:
+        with world.running(sqlite_path, config=SchedulerConfigured()) as earlier:
+            earlier.until(lambda state: state.schedules)
+            assert "SchedulerConfigured" not in earlier.types()
+    world.add_gang("a")
+    with world.running(sqlite_path, config=config) as replica:
+        replica.until_bound("a0", "a1")
+        assert replica.cluster.state.config.policy == policy
+        assert (replica.cluster.state.policy is not None) == (policy == "gpu")
+        # So no crash can leave a new log without its configuration.
+        assert (replica.types()[:2] == ["ClusterObserved", "SchedulerConfigured"]) == (policy == "gpu")
+
+
 @pytest.mark.slow
 def test_standby_with_different_config_does_not_overwrite_it_on_takeover(
     world, sqlite_store, sqlite_path, caplog

@@ -7,7 +7,7 @@ from pathlib import Path
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from ganger.cli.policies import default_policy_config
+from ganger.domain.default_configuration import default_policy_config
 from ganger.interpreting.gpus.cards import CARD
 from ganger.plan.load import load_of_trace
 from ganger.plan.recorded_load import read_load_from_store

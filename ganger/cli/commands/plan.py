@@ -14,7 +14,8 @@ import click
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
-from ganger.cli.policies import default_policy_config, read_scheduler_config
+from ganger.cli.policies import read_scheduler_config
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import UNITS_WITH_DAYS, parse_duration_nanos

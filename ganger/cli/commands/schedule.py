@@ -56,7 +56,7 @@ def command(
     stand by.
 
     ganger uses the profile of --config whose schedulerName is --name, or else the first profile. Without
-    --policy and --config, it keeps using the configuration that is in the log.
+    --policy and --config, a new log gets the policy gpu, and an existing log keeps its configuration.
     """
     if namespaces:
         raise CannotDo(
@@ -82,8 +82,10 @@ def command(
         )
 
     def describe_activity(cluster: "Cluster") -> str:
-        return (
-            f"scheduling as {name!r} with the policy {(config or cluster.state.config).policy}, and recording"
-        )
+        from ganger.schedule.scheduler import NEW_LOG_POLICY
+
+        policy_of_log = cluster.state.config.policy if cluster.position else NEW_LOG_POLICY
+        policy = policy_of_log if config is None else config.policy
+        return f"scheduling as {name!r} with the policy {policy}, and recording"
 
     run_recorder_until_signal(settings, describe_activity, create_replica, **given)

@@ -5,7 +5,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from ganger.cli.policies import default_policy_config
+from ganger.domain.default_configuration import default_policy_config
 from ganger.plan.load import drop_jobs_fitting_no_node, load_of_trace
 from ganger.plan.node_pool import indexes_of_similar_nodes, nodes_with_resized_pool
 from ganger.plan.plan import CapacityPlanner, UnchangedCluster
