@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.policy import GPU, GpuPolicy
 
-DEFAULT_GPU_POLICY: Final = GpuPolicy()
+DEFAULT_GPU_POLICY: Final = GpuPolicy(release_short_gang_auto=True)
 
 
 def default_policy_config(policy: str | None) -> SchedulerConfigured:

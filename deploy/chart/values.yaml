@@ -38,7 +38,7 @@ policy:
   # holdAfter: 12h
   # holdFactor: 4
   # holdForLostMember: 2m
-  # releaseShortGangAfter: never
+  # releaseShortGangAfter: auto
   # stuckAfter: 2m
 
 scheduler:

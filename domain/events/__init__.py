@@ -163,7 +163,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
     "ClusterObserved": 6,
     "GroupAttempted": 2,
-    "SchedulerConfigured": 6,
+    "SchedulerConfigured": 7,
 }
 """The schema version that this program writes, by type."""
 

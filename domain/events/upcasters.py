@@ -161,6 +161,7 @@ UPCASTERS: dict[tuple[str, int], Upcaster] = {
     # 5 has more settings of `gpu`, and `fair` as its default order.
     ("SchedulerConfigured", 4): _upcast_unchanged,
     ("SchedulerConfigured", 5): _upcast_unchanged,  # 6 has `stuckAfter`
+    ("SchedulerConfigured", 6): _upcast_unchanged,  # 7 has `releaseShortGangAuto`
 }
 """The upcasters by event type and the version that they read; their result has the next one."""
 

@@ -17,9 +17,13 @@ ORDERS: Final = (FAIR, SMALLEST, OLDEST)
 
 MILLION: Final = 1_000_000
 
+AUTO_RELEASE_AFTER_US: Final = 300 * SECOND
+
 
 class GpuPolicy(Setting, frozen=True, kw_only=True):
     """The settings of the policy `gpu`. A duration of None is `never`, which turns the rule off."""
+
+    # These defaults are what an absent field means in a log. `default_configuration` has those of today.
 
     gpu_resources: tuple[str, ...] = ()
     """What also counts as GPUs: a name with a slash is a resource, any other name is a DeviceClass."""
@@ -34,7 +38,10 @@ class GpuPolicy(Setting, frozen=True, kw_only=True):
     """The order of waiting jobs of equal priority: `fair`, `smallest` or `oldest`."""
     release_short_gang_after_us: int | None = None
     """How long a gang can stay below its minimum before its Pods are evicted for another gang, in
-    microseconds. None is `never`."""
+    microseconds. None is `never`, unless `releaseShortGangAuto` is set."""
+    release_short_gang_auto: bool = False
+    """Whether `releaseShortGangAfter` is `auto`: a gang is evicted after five minutes, but only if a failed
+    binding has left it below its minimum, and its controller replaces the Pods without failing."""
     stuck_after_us: int | None = 120 * SECOND
     """How long after its grace period a terminating Pod is stuck, in microseconds. None is `never`."""
 

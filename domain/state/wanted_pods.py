@@ -1,5 +1,6 @@
 """How many Pods a job or a service wants, and whether it ends, by the summary of its reader in the log."""
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Final
@@ -22,6 +23,7 @@ class _Summary(msgspec.Struct, frozen=True, rename="camel"):
     wanted_pods: int | None = None
     name_label: str = ""
     failed_pods: int = 0
+    safe_evictions: int = 0
     ends: bool | None = None
 
 
@@ -79,6 +81,21 @@ def operator_job_of(objects: ReadObjects, pod: Pod) -> str | None:
 def will_replace_lost_pod(objects: ReadObjects, lost: Vacancy) -> bool:
     """Whether a known job or service still wants Pods, and so will replace the lost Pod."""
     return bool(wanted_pod_count(objects, lost.owner or lost.controller))
+
+
+def are_replaced_safely(objects: ReadObjects, pods: Sequence[Pod]) -> bool:
+    """Whether controllers are known to replace all of `pods` after an eviction, and no job fails for it."""
+    services = {pod.service for pod in pods if pod.service}
+    # A service cannot fail. If its kind is not recorded, the owner reference of its Pod shows that it exists.
+    if any(wanted_pod_count(objects, service) == 0 for service in services):
+        return False
+    by_job = Counter(controller_of(pod) for pod in pods if not pod.service)
+    return all(count <= _safe_eviction_count(objects, job) for job, count in by_job.items())
+
+
+def _safe_eviction_count(objects: ReadObjects, job: str | None) -> int:
+    found = find_job(objects, job) if job else None
+    return 0 if found is None else _parse_job(found.body).summary.safe_evictions
 
 
 def wanted_pod_count(objects: ReadObjects, controller: str | None) -> int | None:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide_for
+from ganger.domain.kube.policy import AUTO_RELEASE_AFTER_US
 from ganger.domain.kube.resources import PODS
 from ganger.domain.objects import Vacancies
 from ganger.domain.reducer import fold
@@ -121,6 +122,9 @@ def _check_eviction_allowed(state: State, evicted: ev.PodEvicted, priority: int)
             state.gpu.vacancies[state.entity_name(victim)].short_us,
             policy.release_short_gang_after_us,
         )
+        if policy.release_short_gang_auto:
+            since = state.gpu.short_by_binding.get(state.entity_name(victim))
+            after = AUTO_RELEASE_AFTER_US
         if since is None or after is None:
             raise BrokenRule(f"{victim.key} is released, but its gang may stay", "released", True, False)
         if evicted.at < since + after:

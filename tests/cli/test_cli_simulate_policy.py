@@ -40,7 +40,8 @@ def test_chosen_policy_is_logged_sets_the_job_order_and_replays(
 
     ganger("log", "export", "whole.log")
     events = [json.loads(line)["event"] for line in (folder / "whole.log").read_text().splitlines()[1:]]
-    assert [each["payload"]["gpu"] for each in events if each["type"] == "SchedulerConfigured"] == [logged]
+    settings = [each["payload"]["gpu"] for each in events if each["type"] == "SchedulerConfigured"]
+    assert settings == [logged | {"releaseShortGangAuto": True}]
     bound = [
         each["payload"]["group"].removeprefix("default/") for each in events if each["type"] == "PodBound"
     ]

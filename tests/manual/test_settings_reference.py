@@ -7,8 +7,8 @@ import yaml
 
 from ganger.cli.commands import why
 from ganger.cli.main import ganger
+from ganger.domain.default_configuration import DEFAULT_GPU_POLICY
 from ganger.domain.events import SchedulerConfigured
-from ganger.domain.kube.policy import GpuPolicy
 from ganger.interpreting.admission.api_types.kube_scheduler import Ganger
 from ganger.interpreting.admission.configuration.policy import dump_policy
 from ganger.interpreting.admission.configuration.write import dump_configuration
@@ -30,7 +30,7 @@ def test_settings_reference_is_current(golden_page):
     options = [each for each in (*ganger.params, *why.command.params) if each.envvar]
     variables = [(f"`{each.envvar}`", f"`{each.opts[0]}`", each.help) for each in options]
     defaults = dump_configuration(SchedulerConfigured())
-    own_defaults = dump_policy(GpuPolicy()) | defaults.pop("ganger")
+    own_defaults = dump_policy(DEFAULT_GPU_POLICY) | defaults.pop("ganger")
     parts = {
         "variables": table(("variable", "option", "meaning"), variables),
         "ganger section": ganger_section(own_defaults),

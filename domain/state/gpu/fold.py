@@ -14,7 +14,15 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.objects import Pod
 from ganger.domain.queue.queue import LastOutcome
-from ganger.domain.state.gpu import idle_nominations, job_records, node_closures, pauses, refusals, stuck_pods
+from ganger.domain.state.gpu import (
+    failed_starts,
+    idle_nominations,
+    job_records,
+    node_closures,
+    pauses,
+    refusals,
+    stuck_pods,
+)
 from ganger.domain.state.gpu.policy_state import HeldNodes, Setbacks
 from ganger.domain.state.gpu.vacancies import POD_KEY_FIELDS, reduce_with_vacancies, refresh_all_vacancies
 from ganger.domain.state.requeueing import update_single_pod_entity
@@ -52,6 +60,8 @@ def reduce_with_gpu_policy(
     field = "pod" if isinstance(payload, ev.PodBound) else POD_KEY_FIELDS.get(type(payload))
     key = getattr(payload, field) if field and state.read_objects else None
     before = None if key is None else job_records.capture_pod_before_event(state, key, payload)
+    if type(payload) is ev.PodAssumed and payload.group:
+        failed_starts.note_gang_before_binding(state, payload.group)
     follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
     if follows_pods and type(payload) in POD_KEY_FIELDS:
         _reduce_pod_event(reduce, state, payload, position, at)
@@ -67,6 +77,10 @@ def reduce_with_gpu_policy(
         _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
     if part.holds:
         _drop_ended_holds(state, payload, at)
+    if type(payload) is ev.BindingFailed and payload.group:
+        failed_starts.note_failed_binding(state, payload.group, at)
+    if part.short_by_binding:
+        failed_starts.drop_gangs_no_longer_short(state)
     if part.gated_preemptors:
         idle_nominations.drop_ended_gates(state)
     if setbacks.stuck:
@@ -150,7 +164,7 @@ def rebuild_gpu_policy_state(state: State, at: int) -> None:
     if part.policy is None:
         part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
         part.jobs, part.ahead, part.failures = {}, {}, {}
-        part.gated_preemptors = {}
+        part.gated_preemptors, part.short_by_binding = {}, {}
     refresh_all_vacancies(state, at)
 
 

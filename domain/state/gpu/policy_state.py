@@ -89,6 +89,8 @@ class GpuPolicyState:
         """The vacancies of services, by the subject of the service."""
         self.gated_preemptors: dict[str, int] = {}
         """By the name of each gated entity that has nominated nodes: since when it has been gated."""
+        self.short_by_binding: dict[str, int | None] = {}
+        """By the subject of a gang: when a failed binding left it short; None if it was short before."""
         # Derived from the Pods:
         self.in_use: dict[str, int] = {}
         """The GPUs of the Pods on nodes, by namespace."""

@@ -30,10 +30,11 @@ FORMAT = 21
 
 SNAPSHOT_FORMAT = FORMAT + 3
 """The version of a store's snapshots; others are not used. Those up to 21 were folded without a check of the
-events' hashes, those of 22 lack the Workloads of groups, and those of 23 lack the gated preemptors. A higher
-FORMAT would rule them out too, but earlier releases could then not read a pruned log."""
+events' hashes, those of 22 lack the Workloads of groups, and those of 23 lack the gated preemptors and why
+gangs are short. A higher FORMAT would rule them out too, but earlier releases could then not read a
+pruned log."""
 
-LAYOUT_DIGEST = "48440c477ddcd3f3"
+LAYOUT_DIGEST = "8b3d4ed8fc34c1b7"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, FORMAT)
@@ -95,14 +96,15 @@ class _EncodedStateWithWorkloads(_EncodedState, kw_only=True):
     """`Group.workload` by the group's subject."""
 
 
-class _EncodedStateWithGatedPreemptors(_EncodedStateWithWorkloads, kw_only=True):
-    """Adds a last element that 0.8.0 skips, in the same way."""
+class _EncodedStateWithGangTimes(_EncodedStateWithWorkloads, kw_only=True):
+    """Adds two last elements that 0.8.0 skips, in the same way."""
 
     gated_preemptors: dict[str, int] = {}
+    short_by_binding: dict[str, int | None] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(_EncodedStateWithGatedPreemptors).decode
+_decode = msgspec.msgpack.Decoder(_EncodedStateWithGangTimes).decode
 
 
 def encode_state(state: State) -> bytes:
@@ -158,9 +160,14 @@ def _to_encoded_state(state: State) -> _EncodedState:
     )
     groups = (*state.composites.values(), *state.groups.values())
     workloads = {group.subject: group.workload for group in groups if group.workload is not None}
-    if gated := dict(sorted(state.gpu.gated_preemptors.items())):
-        return _EncodedStateWithGatedPreemptors(
-            **msgspec.structs.asdict(image), workloads=workloads, gated_preemptors=gated
+    gated = dict(sorted(state.gpu.gated_preemptors.items()))
+    short = dict(sorted(state.gpu.short_by_binding.items()))
+    if gated or short:
+        return _EncodedStateWithGangTimes(
+            **msgspec.structs.asdict(image),
+            workloads=workloads,
+            gated_preemptors=gated,
+            short_by_binding=short,
         )
     if workloads:
         return _EncodedStateWithWorkloads(**msgspec.structs.asdict(image), workloads=workloads)
@@ -209,6 +216,7 @@ def _decode_and_rebuild(
         state.nodes.put(facts)
     state.absent, state.gpu.vacancies = image.absent, image.vacancies
     state.gpu.lost_replicas, state.gpu.gated_preemptors = image.lost_replicas, image.gated_preemptors
+    state.gpu.short_by_binding = image.short_by_binding
     state.gpu.holds, state.gpu.turns, state.gpu.setbacks = image.holds, image.turns, image.setbacks
     state.gpu.jobs, state.gpu.ahead, state.gpu.failures = image.jobs, image.ahead, image.failures
     state.read_objects = {

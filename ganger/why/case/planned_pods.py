@@ -9,12 +9,11 @@ from itertools import chain, count
 from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
-from msgspec.structs import replace
 
+from ganger.domain.default_configuration import with_gpu_policy
 from ganger.domain.events import Payload, PodGroupAdded, PodGroupUpdated
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers
@@ -122,7 +121,7 @@ class _JobPlanner(JobController):
                 )
             )
         if trial.state.policy is None:
-            trial.apply_events([replace(trial.state.config, gpu=GpuPolicy())])
+            trial.apply_events([with_gpu_policy(trial.state.config)])
         entity = trial.state.queue.entities.get(self._leaves[0].subject)
         if (
             entity is None

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from ganger.counterfactuals.goal import StartGoal, start_goal_for
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.counterfactuals.would_help import waiting_entity
+from ganger.domain.default_configuration import with_gpu_policy
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
-from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.state import State
@@ -52,8 +52,10 @@ def try_releasing_short_gangs(case: Case, trial: Trial, goal: Ref, budget: Searc
 def _victims_with_setting(trial: Trial, start: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
     """Return the Pods that are evicted until the job starts; None if it does not start."""
     budget.spend()
-    policy = replace(trial.state.policy or GpuPolicy(), release_short_gang_after_us=_SUGGESTED_US)
-    config = replace(trial.state.config, gpu=policy, retry="onChange")
+    config = trial.state.config if trial.state.policy else with_gpu_policy(trial.state.config)
+    assert config.gpu is not None
+    policy = replace(config.gpu, release_short_gang_after_us=_SUGGESTED_US, release_short_gang_auto=False)
+    config = replace(config, gpu=policy)
     return trial.fork().apply_events([config]).run(start, budget)
 
 

@@ -78,7 +78,7 @@
   faults:
     - 'ganger.holdAfter: Invalid value: "-1h": must not be negative'
     - 'ganger.holdForLostMember: Invalid value: "2d": must be a duration such as 90s or 12h, or never'
-    - 'ganger.releaseShortGangAfter: Invalid value: "": must be a duration such as 90s or 12h, or never'
+    - 'ganger.releaseShortGangAfter: Invalid value: "": must be a duration such as 90s or 12h, or auto or never'
 
 - name: a negative factor, and names that cannot be those of GPUs
   configuration:

@@ -3,15 +3,18 @@
 from fractions import Fraction
 from typing import Any
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.errors import BadRequest, Invalid
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.events.envelope import encode_line
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
+from ganger.domain.kube.policy import POLICIES
 from ganger.domain.kube.profile import (
     CurvePoint,
     DefaultConstraint,
@@ -382,6 +385,30 @@ def test_hold_factor_is_parsed_as_an_exact_fraction(factor: str) -> None:
     assert config.gpu is not None
     assert (config.gpu.hold_factor, config.gpu.gpu_resources) == (Fraction(factor), ("a.io/b", "c"))
     assert read_configuration(dump_configuration(config)).config == config
+
+
+@pytest.mark.parametrize(
+    ("setting", "stored", "shown"),
+    [
+        ("", b'{"gpu":{"releaseShortGangAuto":true}}', "auto"),
+        ("releaseShortGangAfter: auto", b'{"gpu":{"releaseShortGangAuto":true}}', "auto"),
+        ("releaseShortGangAfter: never", b'{"gpu":{}}', "never"),
+        ("releaseShortGangAfter: 5m", b'{"gpu":{"releaseShortGangAfterUs":300000000}}', "5m"),
+    ],
+)
+def test_new_default_is_stated_and_an_absent_field_keeps_its_old_meaning(
+    setting: str, stored: bytes, shown: str
+) -> None:
+    config = configured(f"ganger: {{policy: gpu, {setting}}}")
+    assert encode_event_for_append(config, actor="user").payload == stored
+    document = dump_configuration(msgspec.json.decode(stored, type=SchedulerConfigured))
+    assert document["ganger"]["releaseShortGangAfter"] == shown
+    assert read_configuration(document).config == config
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_file_that_names_only_a_policy_has_the_defaults_of_the_flag(policy: str) -> None:
+    assert configured(f"ganger: {{policy: {policy}}}") == default_policy_config(policy)
 
 
 def test_explicit_default_configuration_encodes_as_an_empty_payload() -> None:

@@ -70,7 +70,8 @@ class Ganger(Struct):
     hold_for_lost_member: str | None = None
     """How long the capacity of a lost Pod is reserved for its replacement."""
     release_short_gang_after: str | None = None
-    """How long a gang may stay below its minimum before its Pods are deleted in favour of another gang."""
+    """How long a gang may stay below its minimum before its Pods are deleted in favour of another gang.
+    `auto` is five minutes, but only after a failed binding, and only if the job survives it."""
     stuck_after: str | None = None
     """How long after its grace period ganger stops expecting a terminating Pod to end."""
     retry: str | None = None

@@ -5,8 +5,9 @@ from fractions import Fraction
 from math import ceil
 from typing import TYPE_CHECKING, Any, Final
 
-from msgspec.structs import astuple
+from msgspec.structs import asdict, astuple
 
+from ganger.domain.default_configuration import DEFAULT_GPU_POLICY
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, MILLION, ORDERS, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import Profile
@@ -19,10 +20,12 @@ if TYPE_CHECKING:  # slow to load, and `why` only writes configurations
     from ganger.interpreting.admission.api_types.kube_scheduler import Ganger
 
 _NEVER: Final = "never"
+_AUTO: Final = "auto"
+_RELEASE: Final = "releaseShortGangAfter"
 _DURATIONS: Final = {
     "holdAfter": "hold_after",
     "holdForLostMember": "hold_for_lost_member",
-    "releaseShortGangAfter": "release_short_gang_after",
+    _RELEASE: "release_short_gang_after",
     "stuckAfter": "stuck_after",
 }
 
@@ -50,12 +53,16 @@ def parse_gpu_policy_settings(
     if section.gpu_resources:
         errors += gpu_resource_name_faults(section.gpu_resources, "ganger.gpuResources[{}]")
         settings["gpu_resources"] = tuple(sorted(set(section.gpu_resources)))
+    if section.release_short_gang_after is not None:
+        settings["release_short_gang_auto"] = section.release_short_gang_after == _AUTO
     for key, name in _DURATIONS.items():
         if (text := getattr(section, name)) is None:
             continue
-        nanos = None if text == _NEVER else parse_duration_nanos(text)
-        if text != _NEVER and (nanos is None or nanos < 0):
-            rule = "must not be negative" if nanos else f"must be a duration such as 90s or 12h, or {_NEVER}"
+        words = (_AUTO, _NEVER) if key == _RELEASE else (_NEVER,)
+        nanos = None if text in words else parse_duration_nanos(text)
+        if text not in words and (nanos is None or nanos < 0):
+            allowed = f"must be a duration such as 90s or 12h, or {' or '.join(words)}"
+            rule = "must not be negative" if nanos else allowed
             errors.append(faults.invalid(f"ganger.{key}", text, rule))
         settings[f"{name}_us"] = None if nanos is None else nanos // 1000
     if section.policy != GPU:
@@ -72,8 +79,9 @@ def parse_gpu_policy_settings(
         ) > MAX_FIRST_RANK_WEIGHT:
             rule = f"a weight must be at most {MAX_FIRST_RANK_WEIGHT} under the policy {GPU}"
             errors.append(faults.invalid(f"profiles[{index}].plugins", most, rule))
-    default = GpuPolicy()  # only a default that is the same object is left out of the bytes
-    return GpuPolicy(**{name: value for name, value in settings.items() if value != getattr(default, name)})
+    settings = asdict(DEFAULT_GPU_POLICY) | settings
+    absent = GpuPolicy()  # only a default that is the same object is left out of the bytes
+    return GpuPolicy(**{name: value for name, value in settings.items() if value != getattr(absent, name)})
 
 
 def gpu_resource_name_faults(resources: Sequence[str], field: str) -> Iterator[FieldError]:
@@ -90,6 +98,8 @@ def dump_policy(policy: GpuPolicy | None) -> dict[str, Any]:
         return {"policy": KUBE_SCHEDULER}
     lengths = {key: getattr(policy, f"{name}_us") for key, name in _DURATIONS.items()}
     texts = {key: _NEVER if us is None else format_go_duration(us) for key, us in lengths.items()}
+    if policy.release_short_gang_auto:
+        texts[_RELEASE] = _AUTO
     factor = policy.hold_factor
     return {
         "policy": GPU,

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.errors import BadRequest, FieldError, Invalid
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile, Weights
@@ -115,15 +116,16 @@ class _ConfigParser:
             profiles.pop()
         initial, longest = _initial_and_max_backoff(read)
         section = read.ganger or Ganger()
+        defaults = default_policy_config(section.policy)
         return _build_omitting_defaults(
             SchedulerConfigured,
             gpu=parse_gpu_policy_settings(section, profiles, self.found, self.notes),
             initial_backoff_us=initial * SECOND,
             max_backoff_us=longest * SECOND,
             profiles=tuple(profiles),
-            retry=section.retry or _RETRY[0],
+            retry=section.retry or defaults.retry,
             scheduler_names=tuple(each.scheduler_name or DEFAULT_SCHEDULER for each in written),
-            siblings=section.siblings or _SIBLINGS[0],
+            siblings=section.siblings or defaults.siblings,
         )
 
     def parse_profile(self, read: KubeSchedulerProfile, path: str) -> Profile:

@@ -214,6 +214,7 @@ class JobFacts(NamedTuple):
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
     - `failed_pods`: how many failed Pods its status counts, if its controller backs off for them.
     - `evictions_survived`: with more evicted Pods, the job fails for good; None if no such limit is known.
+    - `safe_evictions`: so many evicted Pods are known to be replaced without failing the job.
     - `assumed`: a sentence for each value that the job lacks, and that ganger has guessed.
     - `adds_ports`: whether its operator adds container ports, which `hostNetwork` turns into host ports.
     - `ending_policies`: the policies whose action leads to the phase in `failed`.
@@ -258,6 +259,7 @@ class JobFacts(NamedTuple):
     groups: tuple[GroupRequest, ...] = ()
     joins: JoinedWorkload | None = None
     other_gang: str = ""
+    safe_evictions: int = 0
 
     def reports_progress(self, *progress: OperatorProgress) -> bool:
         return (

@@ -52,4 +52,6 @@ def with_pod_count_summary(
         summary["nameLabel"] = label
     if facts.failed_pods:
         summary["failedPods"] = facts.failed_pods
+    if summary["wantedPods"] and facts.safe_evictions:
+        summary["safeEvictions"] = facts.safe_evictions
     return {**plain, SUMMARY: summary}

@@ -4,10 +4,8 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from msgspec.structs import replace
-
+from ganger.domain.default_configuration import with_gpu_policy
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.objects import Group
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.findings.codes import Code
@@ -87,7 +85,7 @@ def _circular_wait_finding(
     is_gpu = case.state.policy is not None or any(each and each.is_gpu for each in published)
     if gang.followers and not is_gpu:  # only Pods for ganger have them
         way_out = "use --policy gpu, which binds the first Pods where the others would fit"
-        document = dump_configuration(replace(case.state.config, gpu=GpuPolicy()))
+        document = dump_configuration(with_gpu_policy(case.state.config))
         edits = (Configure(document),) if case.state.schedules else ()
         remedies.append(Remedy(kind=Fix.USE_POLICY_GPU, phrase=(way_out,), edits=edits))
     if order.way_out:

@@ -5,6 +5,7 @@ Workload from which the PodGroup is made.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import FieldError
@@ -138,18 +139,45 @@ def _do_pods_need_each_other(spec: ManifestSection) -> bool | None:
 def _count_survived_evictions(spec: ManifestSection, status: ManifestSection) -> int | None:
     """Return how many evicted Pods a Job survives; None if no limit is known. A failed index fails it."""
     for rule in spec.at("podFailurePolicy").items_of("rules"):
-        if any(
-            each.text("type") == DISRUPTION_TARGET and each.text("status") in ("", "True")
-            for each in rule.items_of("onPodConditions")
-        ):
+        if _matches_evicted_pods(rule):
             if rule.text("action") == "Count":
                 break
             return None if rule.text("action") == "Ignore" else 0
-    if (per_index := spec.number("backoffLimitPerIndex", None)) == 0:
+    if spec.number("backoffLimitPerIndex", None) == 0:
         return 0
-    default = DEFAULT_BACKOFF_LIMIT if per_index is None else None
-    limit = spec.number("backoffLimit", default)
+    limit = _backoff_limit(spec)
     return None if limit is None else max(limit - status.number("failed", 0), 0)
+
+
+def _count_safe_evictions(spec: ManifestSection, status: ManifestSection) -> int:
+    """Return how many of its Pods a Job is sure to replace if they are evicted at once."""
+    rules = list(spec.at("podFailurePolicy").items_of("rules"))
+    # The first rule that matches counts. One about exit codes may match, since an eviction kills containers.
+    possible = list(takewhile(lambda rule: not _matches_evicted_pods(rule), rules))
+    certain = rules[len(possible) :][:1]
+    actions = {rule.text("action") for rule in possible} | {certain[0].text("action") if certain else "Count"}
+    parallelism = spec.number("parallelism", 1)
+    if actions == {"Ignore"}:
+        return parallelism
+    if not actions <= {"Ignore", "Count"}:
+        return 0
+    failed, per_index = status.number("failed", 0), spec.number("backoffLimitPerIndex", None)
+    if per_index is not None and failed >= per_index:  # all failures may be of one index
+        return 0
+    limit = _backoff_limit(spec)
+    return parallelism if limit is None else max(limit - failed, 0)
+
+
+def _matches_evicted_pods(rule: ManifestSection) -> bool:
+    return any(
+        each.text("type") == DISRUPTION_TARGET and each.text("status") in ("", "True")
+        for each in rule.items_of("onPodConditions")
+    )
+
+
+def _backoff_limit(spec: ManifestSection) -> int | None:
+    has_limit_per_index = spec.number("backoffLimitPerIndex", None) is not None
+    return spec.number("backoffLimit", None if has_limit_per_index else DEFAULT_BACKOFF_LIMIT)
 
 
 def _count_failed_indexes(status: ManifestSection) -> int:
@@ -214,6 +242,7 @@ class BatchJobReader(JobReader):
             failed_pods=status.number("failed", 0),
             pods_need_each_other=_do_pods_need_each_other(spec),
             evictions_survived=_count_survived_evictions(spec, status),
+            safe_evictions=0 if manager else _count_safe_evictions(spec, status),
         )
         whole = ManifestSection(manifest)
         return _with_groups(facts, whole, name, _controller_of(whole))
