@@ -44,7 +44,8 @@ def log(store: str):
 
 @pytest.fixture(scope="module")
 def scheduler(shared: RealCluster, store: str, log) -> Iterator[subprocess.Popen[bytes]]:
-    with shared.ganger(store, "--metrics-port", "0") as process:
+    # The scenarios expect what a simulated cluster does, and that has the policy kube-scheduler.
+    with shared.ganger(store, "--policy", "kube-scheduler", "--metrics-port", "0") as process:
         yield process
         assert process.poll() is None, shared.notes()
     assert "Traceback" not in shared.notes()
