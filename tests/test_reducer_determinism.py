@@ -12,12 +12,16 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from ganger import State, decode_state, encode_state, fold, queue_of, quorum_of
-from ganger.domain.events import PodBound
-from ganger.testing import MemoryCluster, composite, group, node, pod
+from ganger.domain.events import PodBound, PodDeleted, PodEvicted
+from ganger.testing import MemoryCluster, composite, configuration, group, node, pod
+from ganger.testing.manifests import priority_class
 
 # There are few names and few GPUs, so that rules meet the same objects, and gangs compete.
 NODES = ("n1", "n2", "n3")
 PARENT_OF = {"train": None, "tune": None, "leaders": "tree", "workers": "tree"}
+CLASS_OF = {"train": "low", "tune": "high", "tree": "medium", "leaders": "medium", "workers": "medium"}
+CLASSES = [priority_class("low", 1), priority_class("medium", 2), priority_class("high", 3)]
+GRACE_SECONDS = 10  # for so long, a Pod that is evicted or deleted stays on its node
 nodes = st.sampled_from(NODES)
 groups = st.sampled_from(list(PARENT_OF))
 counts = st.integers(1, 3)
@@ -31,13 +35,19 @@ class ReducerMachine(RuleBasedStateMachine):
         # The model: what the rules have created, in plain dicts. It never reads the State.
         self.minimum_of: dict[str, int] = {}  # for each group, and for the tree
         self.group_of: dict[str, str] = {}  # for each Pod
+        self.bound: set[str] = set()
+        self.terminating: set[str] = set()
+        self.starts: list[tuple[str, int, int]] = []  # a gang that got a node, its Pods on nodes, its minimum
 
-    @initialize(batch_size=st.integers(1, 7))
-    def start_with_two_gangs_of_which_one_fits(self, batch_size: int) -> None:
-        self.batch_size = batch_size
-        self.create_or_change_a_node("n1", gpus=5, is_cordoned=False)
+    @initialize(policy=st.sampled_from(["kube-scheduler", "gpu"]), batch_size=st.integers(1, 7))
+    def start_with_a_gang_that_preempts_another(self, policy: str, batch_size: int) -> None:
+        self.policy, self.batch_size = policy, batch_size
+        self.cluster.configure(configuration(ganger={"policy": policy}))
+        self.cluster.apply(CLASSES)
+        self.create_or_change_a_node("n1", gpus=4, is_cordoned=False)
         self.submit_a_gang("train", size=3)
         self.submit_a_gang("tune", size=3)
+        self.restart_a_gang("train", size=3)
 
     # Rules: what can happen to a cluster. Each appends events to the log, which the cluster folds at once.
 
@@ -47,14 +57,14 @@ class ReducerMachine(RuleBasedStateMachine):
 
     @rule(name=groups, min_count=counts)
     def create_or_change_a_group(self, name: str, min_count: int) -> None:
-        self.cluster.apply([group(name, min_count, parent=PARENT_OF[name])])
+        self.cluster.apply([group(name, min_count, parent=PARENT_OF[name], priorityClassName=CLASS_OF[name])])
         self.minimum_of[name] = min_count
 
     @rule(group_name=groups)
     def create_a_pod(self, group_name: str) -> None:
         name = f"pod-{len(self.cluster.events)}"
-        self.cluster.apply([pod(name, gpu=1, group=group_name)])
         self.group_of[name] = group_name
+        self.apply_pod(name, label="a")
 
     @rule(name=groups, size=counts)
     def submit_a_gang(self, name: str, size: int) -> None:
@@ -66,15 +76,14 @@ class ReducerMachine(RuleBasedStateMachine):
     @precondition(lambda self: "tree" not in self.minimum_of)
     @rule(min_groups=st.integers(1, 2), size=counts)
     def submit_the_tree(self, min_groups: int, size: int) -> None:
-        self.cluster.apply([composite("tree", min_groups)])
+        self.cluster.apply([composite("tree", min_groups, priorityClassName=CLASS_OF["tree"])])
         self.minimum_of["tree"] = min_groups
         self.submit_a_gang("workers", size)
 
     @precondition(lambda self: self.group_of)
     @rule(data=st.data(), label=st.sampled_from("ab"))
     def change_a_pod(self, data: st.DataObject, label: str) -> None:
-        name = data.draw(st.sampled_from(list(self.group_of)))
-        self.cluster.apply([pod(name, gpu=1, group=self.group_of[name], labels={"team": label})])
+        self.apply_pod(data.draw(st.sampled_from(list(self.group_of))), label)
 
     @rule(name=nodes)
     def delete_a_node(self, name: str) -> None:
@@ -82,14 +91,21 @@ class ReducerMachine(RuleBasedStateMachine):
             self.cluster.delete("Node", name)
 
     @precondition(lambda self: self.group_of)
-    @rule(data=st.data())
-    def delete_a_pod(self, data: st.DataObject) -> None:
-        self.delete_pod(data.draw(st.sampled_from(list(self.group_of))))
+    @rule(data=st.data(), grace=st.sampled_from([0, GRACE_SECONDS]))
+    def delete_a_pod(self, data: st.DataObject, grace: int) -> None:
+        self.delete_pod(data.draw(st.sampled_from(list(self.group_of))), grace)
+
+    @rule(name=groups, size=counts)
+    def restart_a_gang(self, name: str, size: int) -> None:
+        """As a Job does, create the new Pods while the old ones are still terminating."""
+        for member in self.pods_of(name):
+            self.delete_pod(member, GRACE_SECONDS)
+        self.submit_a_gang(name, size)
 
     @rule(name=groups)
     def delete_a_group(self, name: str) -> None:
-        for member in [each for each in self.group_of if self.group_of[each] == name]:
-            self.delete_pod(member)  # as in Kubernetes, a group stays until its Pods are gone
+        for member in self.pods_of(name):
+            self.delete_pod(member, grace=0)  # as in Kubernetes, a group stays until its Pods are gone
         if self.minimum_of.pop(name, None):
             self.cluster.delete("PodGroup", f"default/{name}")
 
@@ -103,20 +119,46 @@ class ReducerMachine(RuleBasedStateMachine):
 
     @rule(seconds=st.integers(1, 20))
     def let_time_pass(self, seconds: int) -> None:
-        self.cluster.wait(seconds)
+        self.cluster.wait(seconds).run_kubelet_and_controllers()
+        self.note_what_happened_to_pods()
 
     @rule()
     def run_the_cycle(self) -> None:
         self.cluster.wait(1).decide()
+        was_bound, was_terminating = set(self.bound), set(self.terminating)
+        self.note_what_happened_to_pods()
+        # kube-scheduler counts terminating Pods towards a gang's minimum. The policy `gpu` does not.
+        counted = self.bound - was_terminating if self.policy == "gpu" else self.bound
+        pods_on_nodes = Counter(self.group_of[name] for name in counted)
+        for gang in {self.group_of[name] for name in self.bound - was_bound}:
+            self.starts.append((gang, pods_on_nodes[gang], self.minimum_of[gang]))
 
     @rule()
     def restore_a_snapshot(self) -> None:
         self.snapshot = encode_state(self.cluster.state)
         self.cluster.state = decode_state(self.snapshot)
 
-    def delete_pod(self, name: str) -> None:
-        self.cluster.delete("Pod", f"default/{name}", grace=0)
-        del self.group_of[name]
+    def apply_pod(self, name: str, label: str) -> None:
+        owner = self.group_of[name]
+        spec = {"priorityClassName": CLASS_OF[owner], "terminationGracePeriodSeconds": GRACE_SECONDS}
+        self.cluster.apply([pod(name, gpu=1, group=owner, labels={"team": label}, **spec)])
+
+    def delete_pod(self, name: str, grace: int) -> None:
+        self.cluster.delete("Pod", f"default/{name}", grace=grace)
+        self.terminating.add(name)
+        self.note_what_happened_to_pods()
+
+    def note_what_happened_to_pods(self) -> None:
+        """Only the log can tell the model which Pods were bound or evicted, and which have ended."""
+        for event in self.cluster.events:
+            match event.payload:
+                case PodBound(pod=key):
+                    self.bound.add(key.removeprefix("default/"))
+                case PodEvicted(pod=key):
+                    self.terminating.add(key.removeprefix("default/"))
+                case PodDeleted(key=key):
+                    self.group_of.pop(key.removeprefix("default/"), None)
+        self.bound.intersection_update(self.group_of)
 
     # Invariants: what must be true after each step.
 
@@ -145,11 +187,13 @@ class ReducerMachine(RuleBasedStateMachine):
             assert quorum.is_met == self.has_quorum(name)
 
     @invariant()
+    def started_gangs_are_whole(self) -> None:
+        assert [gang for gang, pods, minimum in self.starts if pods < minimum] == []
+
+    @invariant()
     def the_queue_equals_the_model(self) -> None:
         """The queue has each root with unbound Pods. Only a root that has its quorum can be tried."""
-        payloads = [event.payload for event in self.cluster.events]
-        bound = {each.pod for each in payloads if isinstance(each, PodBound)}
-        pending = [name for name in self.group_of if f"default/{name}" not in bound]
+        pending = [name for name in self.group_of if name not in self.bound]
         queue = {entry.entity.rpartition("/")[2]: entry for entry in queue_of(self.cluster.state)}
         assert {root: entry.pods for root, entry in queue.items()} == Counter(map(self.root_of, pending))
         for root, entry in queue.items():
@@ -161,7 +205,10 @@ class ReducerMachine(RuleBasedStateMachine):
     def count_members(self, name: str) -> int:
         if name == "tree":
             return sum(self.has_quorum(child) for child in ("leaders", "workers"))
-        return list(self.group_of.values()).count(name)
+        return len(self.pods_of(name))
+
+    def pods_of(self, name: str) -> list[str]:
+        return [each for each in self.group_of if self.group_of[each] == name]
 
     def has_quorum(self, name: str) -> bool:
         return name in self.minimum_of and self.count_members(name) >= self.minimum_of[name]

@@ -1,4 +1,4 @@
-"""The machine of `test_reducer_determinism.py` finds planted faults, and its runs bind and reject gangs."""
+"""The machine of `test_reducer_determinism.py` finds planted faults, and its runs bind, reject and evict."""
 
 import time
 
@@ -8,6 +8,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from ganger.domain import events as ev
 from ganger.domain.reducer import REDUCERS
+from support.objects.wrong_rules import terminating_members_count
 from test_reducer_determinism import ReducerMachine
 
 SETTINGS = settings(
@@ -65,17 +66,27 @@ def test_an_invariant_finds_the_planted_fault(event_type, faulty_reducer, invari
     assert invariant in [frame.name for frame in raised.traceback]
 
 
-def test_most_runs_both_bind_and_reject_a_gang():
-    outcomes_of_runs = []
+def test_an_invariant_finds_a_gang_that_starts_beside_its_terminating_pods(monkeypatch):
+    terminating_members_count(monkeypatch)
 
-    class Counting(ReducerMachine):
+    with pytest.raises(AssertionError) as raised:
+        run_state_machine_as_test(ReducerMachine, settings=SETTINGS)
+
+    assert raised.traceback[-1].name == "started_gangs_are_whole"
+
+
+def test_most_runs_bind_a_gang_reject_one_and_evict_a_pod():
+    runs = []
+
+    class Recording(ReducerMachine):
         def teardown(self):
             payloads = [event.payload for event in self.cluster.events]
-            outcomes_of_runs.append(
-                {each.outcome for each in payloads if isinstance(each, ev.GroupAttempted)}
-            )
+            outcomes = {each.outcome for each in payloads if isinstance(each, ev.GroupAttempted)}
+            has_evicted = any(isinstance(each, ev.PodEvicted) for each in payloads)
+            runs.append((self.policy, has_evicted and outcomes >= {"scheduled", "unschedulable"}))
 
-    run_state_machine_as_test(Counting, settings=settings(SETTINGS, max_examples=20, stateful_step_count=5))
+    run_state_machine_as_test(Recording, settings=settings(SETTINGS, max_examples=20, stateful_step_count=5))
 
-    with_both = [each for each in outcomes_of_runs if each >= {"scheduled", "unschedulable"}]
-    assert len(with_both) > len(outcomes_of_runs) / 2
+    policies = [policy for policy, has_all in runs if has_all]
+    assert len(policies) > len(runs) / 2
+    assert set(policies) == {"kube-scheduler", "gpu"}

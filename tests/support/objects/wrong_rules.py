@@ -5,8 +5,11 @@ from ganger.domain import reducer
 from ganger.domain.queue.queue import Entity
 from ganger.domain.quorum import check_quorum
 from ganger.domain.scheduling import commit_check, gang, group_tree
+from ganger.domain.scheduling.gpu import kept_capacity
 from ganger.domain.state import requeueing
 from ganger.domain.state.gating import BELOW_MINIMUM
+from ganger.domain.state.gpu import idle_nominations
+from ganger.domain.state.member_counts import MemberCounts
 from ganger.domain.state.snapshots.columns import DictionaryColumn, PodColumns
 from ganger.replay import decision_replayer
 from ganger.worker import atomic_commit
@@ -22,6 +25,19 @@ def gang_bound_below_its_minimum(patch):
 
 def composite_bound_below_its_minimum(patch):
     patch.setattr(group_tree, "check_quorum", _quorum_minus_one)
+
+
+def terminating_members_count(patch):
+    patch.setattr(MemberCounts, "lasting", MemberCounts.placed)
+
+
+def nominations_never_expire(patch):
+    patch.setattr(idle_nominations, "nomination_expiry_times", lambda _: {})
+
+
+def capacity_is_kept_for_any_gang(patch):
+    patch.setattr(kept_capacity, "_has_its_pods", lambda *_: True)
+    patch.setattr(kept_capacity, "_can_complete_running_gang", lambda *_: True)
 
 
 def gang_stays_gated(patch):
