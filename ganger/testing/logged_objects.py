@@ -6,7 +6,7 @@ than these could matter, it does not claim that a Pod fits. Source: kube-schedul
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from fractions import Fraction
 from math import isqrt
@@ -19,7 +19,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.testing.lines import manifest_in
 from ganger.testing.manifests import Manifest
 
-_GROUP_KINDS: Final = ("PodGroup", "CompositePodGroup")
+GROUP_KINDS: Final = ("PodGroup", "CompositePodGroup")
 _CLAIM_FIELDS: Final = frozenset({"volumes", "resourceClaims"})
 _UNREAD_FIELDS: Final = _CLAIM_FIELDS | {
     *("affinity", "topologySpreadConstraints", "hostNetwork"),
@@ -103,6 +103,9 @@ class LoggedObjects:
         self.pods: dict[str, LoggedPod] = {}
         self.entities: dict[str, LoggedEntity] = {}
         self._device_classes: set[str] = set()
+        self._all_pods: list[LoggedPod] = []
+        """Also those that have ended."""
+        self._refusing_nodes: set[str] = set()
         for event in events:
             self.read(event)
 
@@ -121,13 +124,14 @@ class LoggedObjects:
                 self.nodes[payload.key] = manifest
             case ev.NodeDeleted():
                 del self.nodes[payload.key]
-            case ev.Added() | ev.Updated() if manifest and ev.kind_of(payload) in _GROUP_KINDS:
+            case ev.Added() | ev.Updated() if manifest and ev.kind_of(payload) in GROUP_KINDS:
                 self.groups[f"{ev.kind_of(payload)}/{payload.key}"] = manifest
             case ev.Deleted():
                 self.groups.pop(f"{ev.kind_of(payload)}/{payload.key}", None)
             case ev.PodAdded():
                 group = payload.group and f"PodGroup/{payload.group}"
                 self.pods[payload.key] = LoggedPod(payload.key, group, payload.node, event.position, event.at)
+                self._all_pods.append(self.pods[payload.key])
                 self._update_pod(self.pods[payload.key], manifest)
             case ev.PodUpdated() if pod := self.pods.get(payload.key):
                 if ev.only_changes_group(payload):
@@ -141,6 +145,7 @@ class LoggedObjects:
                 pod.node, pod.nominated = payload.node, None
             case ev.BindingFailed() if pod := self.pods.get(payload.pod):
                 pod.node = None
+                self._refusing_nodes.add(payload.node)
             case ev.PodNominated() if pod := self.pods.get(payload.pod):
                 pod.nominated = payload.node
             case ev.PodEvicted() if pod := self.pods.get(payload.pod):
@@ -236,14 +241,27 @@ class LoggedObjects:
         return int(gang.get("minCount", gang.get("minGroupCount", 1)))
 
     def count_members(self, group: str, *, on_nodes: bool) -> int:
+        """Count a group's members as kube-scheduler does, with those that are terminating."""
+        return self._count(group, lambda pod: pod.node is not None or (not on_nodes and self.is_pending(pod)))
+
+    def count_towards_minimum(self, group: str, counts: Callable[[LoggedPod], object]) -> int:
+        """Count a group's members by the Pods that `counts` accepts. Under `gpu`, lost ones are left out."""
+        return self._count(group, lambda pod: counts(pod) and not (self.config.gpu and self._is_lost(pod)))
+
+    def _is_lost(self, pod: LoggedPod) -> bool:
+        return pod.is_deleting or (pod.node is not None and pod.node not in self.nodes)
+
+    def _count(self, group: str, counts: Callable[[LoggedPod], object]) -> int:
         """Count a PodGroup's Pods, or a CompositePodGroup's children that reach their own minimum."""
         if group.startswith("PodGroup/"):
-            pods = (pod for pod in self.pods.values() if pod.group == group)
-            return sum(pod.node is not None or (not on_nodes and self.is_pending(pod)) for pod in pods)
+            return sum(1 for pod in self.pods.values() if pod.group == group and counts(pod))
         children = (each for each in self.groups if self._parent_of(each) == group)
-        return sum(
-            self.count_members(each, on_nodes=on_nodes) >= self.min_member_count(each) for each in children
-        )
+        return sum(self._count(each, counts) >= self.min_member_count(each) for each in children)
+
+    def lacks_members(self, group: str) -> bool:
+        """Whether a group would stay below its minimum even if all its pending Pods got nodes."""
+        count = self.count_towards_minimum(group, lambda pod: pod.node or self.is_pending(pod))
+        return count < self.min_member_count(group)
 
     def gate_reason(self, name: str) -> str | None:
         """Return why a queued Pod or group may not be scheduled yet; None if nothing blocks it."""
@@ -264,6 +282,8 @@ class LoggedObjects:
         """Whether a queued Pod or group is certainly due for scheduling: new, or overdue for a retry."""
         entity = self.entities[name]
         if self.gate_reason(name) or any(pod.spec.get(each) for pod in entity.pods for each in _CLAIM_FIELDS):
+            return False
+        if name in self.groups and self.lacks_members(name):
             return False
         if entity.backoff_us is None:
             return True
@@ -305,7 +325,8 @@ class LoggedObjects:
         """Whether an ungated Pod or group is sure to get Pods bound by an attempt, whatever the scores.
 
         False if its Pods differ, or if a plugin, reservation or unmodelled field could reject a node. With
-        `by_preemption`, lower-priority Pods without a group count as evicted.
+        `by_preemption`, lower-priority Pods without a group count as evicted. Under the policy `gpu`, it is
+        only sure for a PodGroup that replaces a terminating member on nodes of its own.
         """
         pods = [pod for pod in self.entities[name].pods if not pod.is_deleting]
         first, groups = (
@@ -315,8 +336,13 @@ class LoggedObjects:
         members = [pod for pod in self.pods.values() if self.root_entity_of(pod) == name]
         others = [pod for pod in self.pods.values() if pod.node or (pod.nominated and pod not in pods)]
         specs = [*(self.groups[each]["spec"] for each in groups), *(pod.spec for pod in members)]
+        replaces_a_member = (
+            name.startswith("PodGroup/")
+            and any(pod.is_deleting for pod in members)
+            and all(pod.node in self.nodes for pod in members if pod.node)
+        )
         if (
-            self.config.gpu
+            (self.config.gpu and (by_preemption or not replaces_a_member))
             or self._device_classes
             or self.config.profile_of(first.scheduler).added_filters
             or not all(pod.is_simple for pod in (*pods, *others))
@@ -326,7 +352,7 @@ class LoggedObjects:
             or len({(priority_in(each), may_preempt(each)) for each in specs}) > 1
             or any(each.get("schedulingConstraints") or each.get("resourceClaims") for each in specs)
             or any(len(self.group_and_ancestors(each)) > 4 for each in groups)
-            or any(self.count_members(each, on_nodes=False) < self.min_member_count(each) for each in groups)
+            or any(map(self.lacks_members, groups))
         ):
             return False
         if by_preemption and may_preempt(first.spec) and not any(pod.nominated for pod in pods):
@@ -335,13 +361,24 @@ class LoggedObjects:
             others = [pod for pod in others if pod.key not in victims]
         needed = len(pods)
         if name.startswith("PodGroup/"):
-            needed = max(self.min_member_count(name) - self.count_members(name, on_nodes=True), 1)
-        for node in (each for each in self.nodes if not self.node_rejection_reason(first, each)):
+            running = self.count_towards_minimum(name, lambda pod: pod.node)
+            needed = max(self.min_member_count(name) - running, 1)
+        nodes = [each for each in self.nodes if not self.config.gpu or self._is_own_node(name, each)]
+        for node in (each for each in nodes if not self.node_rejection_reason(first, each)):
             limits = self.request_and_free_by_resource(
                 first, node, (pod for pod in others if (pod.node or pod.nominated) == node)
             )
             needed -= min((max(free // request, 0) for _, request, free in limits), default=len(pods))
         return needed <= 0
+
+    def _is_own_node(self, group: str, node: str) -> bool:
+        """Whether the policy `gpu` can neither reserve `node` for another job than `group`, nor avoid it."""
+        others = (pod for pod in self._all_pods if pod.group != group)
+        return node not in self._refusing_nodes and all(
+            self.node_rejection_reason(pod, node)
+            for pod in others
+            if pod.scheduler in self.config.scheduler_names
+        )
 
 
 def priority_in(spec: Manifest) -> int:

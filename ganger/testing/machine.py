@@ -31,6 +31,7 @@ from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.configuration.write import dump_configuration
@@ -318,21 +319,28 @@ class ClusterMachine(RuleBasedStateMachine):
             self.worker.advance(self.clock, self.clock.now() + seconds * SECOND)
         finally:
             self.cluster.unlisten(count_batch)
-        self._assert_no_attempt_is_overdue()
+        self._assert_nothing_is_overdue(is_settled=False)
 
     @rule()
     @_defer_first_error
     def settle(self) -> None:
         """Run the worker and advance the clock until no timed work is left."""
         self.worker.settle(self.clock)
-        self._assert_no_attempt_is_overdue()
+        self._assert_nothing_is_overdue(is_settled=True)
 
-    def _assert_no_attempt_is_overdue(self) -> None:
+    def _assert_nothing_is_overdue(self, *, is_settled: bool) -> None:
+        """Check that the idle worker has tried each job, and keeps no node for a gang that cannot start."""
         if self.cluster.log.position_before_start():
             return  # the rules are computed from the whole log
         self.the_scheduling_rules_pass()
         if self.worker.limits.decisions:
-            assert_no_difference(self._rules.find_overdue_attempt(self.clock.now()), self._log)
+            now, blocked = self.clock.now(), self._rules.blocked_gangs
+            assert_no_difference(self._rules.find_overdue_attempt(now), self._log)
+            # A settled cluster stays as it is, so it is judged when the time of each gang is over.
+            then = now + blocked.limit_us if is_settled else now
+            if kept := blocked.find_kept_nodes(active_reservations(self.state, then), then):
+                # A clock in the reducer also shows as a time that does not end, so name that cause first.
+                assert_no_difference(find_fold_nondeterminism(self._log) or kept, self._log)
 
     @rule(back=st.integers(0, 20))
     @_defer_first_error

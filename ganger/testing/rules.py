@@ -4,14 +4,15 @@ A decision is judged twice. Whether it was the entity's turn is judged at the de
 binds and evicts is judged where it was committed, which can be after newer events.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import takewhile, zip_longest
 from typing import Final
 
 from ganger.domain import events as ev
 from ganger.domain.kube.times import rfc3339
+from ganger.testing.blocked_gangs import BlockedGangs
 from ganger.testing.differences import BrokenRule, Difference, Unequal
-from ganger.testing.logged_objects import LoggedObjects, may_preempt, priority_in
+from ganger.testing.logged_objects import LoggedObjects, LoggedPod, may_preempt, priority_in
 
 _SIDES: Final = ("in the log", "the rule needs")
 _BINDINGS: Final = (ev.PodBound, ev.PodAssumed)
@@ -24,6 +25,7 @@ class RuleCheck:
     def __init__(self) -> None:
         self.events: list[ev.Event] = []
         self._objects = LoggedObjects()
+        self.blocked_gangs = BlockedGangs(self._objects)
         self._attempt: ev.GroupAttempted | None = None
         self._bound: list[str] = []
         """The keys of the Pods that the last attempt has bound so far."""
@@ -35,6 +37,7 @@ class RuleCheck:
         for event, following in zip_longest(events, events[1:]):
             try:
                 self._check_event(event.payload)
+                self.blocked_gangs.note_change(event)
                 self._objects.read(event)
                 self.events.append(event)
                 if (
@@ -76,6 +79,7 @@ class RuleCheck:
             case ev.PodEvicted():
                 self._check_unchanged_since_snapshot(f"Pod/{payload.pod}")
                 _check_preemption_victim(self._objects, payload)
+                _check_preemptor_is_whole(self._objects, payload.preemptor)
             case _:
                 pass
 
@@ -165,18 +169,31 @@ def _check_min_count_and_topology(objects: LoggedObjects, bound: Sequence[str]) 
     for group, nodes in sorted(
         nodes_by_group.items(), key=lambda each: -len(objects.group_and_ancestors(each[0]))
     ):
-        count, minimum = objects.count_members(group, on_nodes=True), objects.min_member_count(group)
-        if count < minimum:
-            field, members = (
-                ("minCount", "Pods") if group.startswith("PodGroup/") else ("minGroupCount", "groups")
-            )
-            what = f"{group} is bound below its {field}"
-            raise BrokenRule(what, f"its {members} on nodes", count, f"at least {minimum}")
+        _check_minimum(objects, group, "is bound", "on nodes", lambda pod: pod.node)
         for constraint in objects.spec_of(group).get("schedulingConstraints", {}).get("topology", ()):
             key = constraint["key"]
             domains = [objects.nodes[each]["metadata"].get("labels", {}).get(key) for each in nodes]
             if None in domains or len(set(domains)) > 1:
                 raise BrokenRule(f"{group} is not bound in one topology domain", key, domains, "one value")
+
+
+def _check_minimum(
+    objects: LoggedObjects, group: str, action: str, where: str, counts: Callable[[LoggedPod], object]
+) -> None:
+    count, minimum = objects.count_towards_minimum(group, counts), objects.min_member_count(group)
+    if count < minimum:
+        field, members = (
+            ("minCount", "Pods") if group.startswith("PodGroup/") else ("minGroupCount", "groups")
+        )
+        counted = f"its {members} {where}{', without terminating or lost Pods' if objects.config.gpu else ''}"
+        raise BrokenRule(f"{group} {action} below its {field}", counted, count, f"at least {minimum}")
+
+
+def _check_preemptor_is_whole(objects: LoggedObjects, preemptor: str) -> None:
+    """Under the policy `gpu`, raise BrokenRule if a group evicts for fewer Pods than its minimum needs."""
+    if objects.config.gpu and preemptor in objects.groups:
+        where = "on nodes or nominated"
+        _check_minimum(objects, preemptor, "evicts to start", where, lambda pod: pod.node or pod.nominated)
 
 
 def _check_preemption_victim(objects: LoggedObjects, evicted: ev.PodEvicted) -> None:

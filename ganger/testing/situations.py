@@ -72,6 +72,7 @@ SituationStep: TypeAlias = Action | Wait | Work | Decide | Restart | Overtake
 
 _WORK_PAST_BACKOFF: Final = Work(75)
 """Longer than any backoff of three Pods under the generated configurations."""
+_GPU_POLICY: Final = ConfigureScheduler(configuration(ganger={"policy": "gpu"}))
 _HOLD_SOON: Final = ConfigureScheduler(
     configuration(ganger={"policy": "gpu", "holdAfter": "2s", "holdFactor": 0})
 )
@@ -98,6 +99,18 @@ class _Pool:
         pods = {"nodeSelector": {_POOL: self.name}, **spec}
         return group_with_pods(f"{self.name}-{suffix}", size, [1] * size, parent=parent, pods=pods, **spec)
 
+    def gang_or_tree(self, **spec: Any) -> tuple[list[Manifest], list[Manifest]]:
+        """Return the groups, the root first, and the two Pods of a job that needs both Pods."""
+        if self.random.random() < 0.6:
+            group, *pods = self.gang_manifests("gang", 2, **spec)
+            return [group], pods
+        root = composite(f"{self.name}-root", 2, **spec)
+        groups, members = zip(
+            *(self.gang_manifests(suffix, 1, root["metadata"]["name"], **spec) for suffix in "ab"),
+            strict=True,
+        )
+        return [root, *groups], list(members)
+
     def backoff_and_restart_steps(self) -> Iterator[SituationStep]:
         yield _WORK_PAST_BACKOFF
         if self.random.random() < 0.3:
@@ -118,6 +131,15 @@ def _build_delete_step(manifest: Manifest) -> Delete:
 
 def _with_label(manifest: Manifest, value: str = "new") -> Manifest:
     return manifest | {"metadata": manifest["metadata"] | {"labels": {"change": value}}}
+
+
+def _replacement_of(member: Manifest) -> Manifest:
+    return member | {"metadata": member["metadata"] | {"name": f"{member['metadata']['name']}-new"}}
+
+
+def _terminate_step(member: Manifest) -> Delete:
+    """Delete a Pod that then stays for 20 seconds. With the default grace period, it would end at once."""
+    return Delete("Pod", key_of(member), 20)
 
 
 def one_pod_short(pool: _Pool) -> Iterator[SituationStep]:
@@ -384,10 +406,104 @@ def useful_hold(pool: _Pool) -> Iterator[SituationStep]:
     yield from map(_build_delete_step, (running, large, host))
 
 
+def replaced_member(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps under the policy `gpu` in which one member of a running gang is replaced while it ends.
+
+    A taint keeps other jobs from the node. At times, a second member is deleted just before the commit.
+    """
+    taint = {"key": _POOL, "value": pool.name, "effect": "NoSchedule"}
+    host = pool.node("node", pool.size + 1, taints=[taint])
+    group, *pods = pool.gang_manifests("gang", pool.size)
+    for member in pods:
+        member["spec"]["tolerations"] = [taint]
+    replacement = _replacement_of(pods[0])
+    yield _GPU_POLICY
+    yield _build_apply_step(host, group, *pods)
+    yield Work()
+    yield _terminate_step(pods[0])
+    yield _build_apply_step(replacement)
+    if pool.random.random() < 0.3:
+        yield Overtake(_terminate_step(pods[1]))
+    yield Work()
+    yield from map(_build_delete_step, (replacement, *pods, group, host))
+
+
+def replaced_gang(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps under the policy `gpu` in which all Pods of a gang or tree are replaced while they end.
+
+    There is a core for only one more Pod. It is free, or a Pod of a lower priority uses it.
+    """
+    host = pool.node("node", 3)
+    groups, pods = pool.gang_or_tree(priorityClassName="high")
+    lower = [pool.pod("lower", node=key_of(host))] if pool.random.random() < 0.5 else []
+    replacements = list(map(_replacement_of, pods))
+    yield _GPU_POLICY
+    yield _build_apply_step(host, *lower, *groups, *pods)
+    yield Work()
+    yield from map(_terminate_step, pods)
+    for replacement in replacements:
+        yield _build_apply_step(replacement)
+        yield Work(2)
+    yield from pool.backoff_and_restart_steps()
+    yield from map(_build_delete_step, (*replacements, *lower, *reversed(groups), host))
+
+
+def blocked_gang(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps under the policy `gpu` in which a gang or tree that has nodes becomes unable to start.
+
+    It has preempted for the nodes, holds them, or runs on them.
+    """
+    host = pool.node("node", 2, gpu=2)
+    way = pool.random.choice(["preempts", "preempts", "holds", "runs"])
+    groups, pods = pool.gang_or_tree(**({"priorityClassName": "high"} if way == "preempts" else {}))
+    others = [] if way == "runs" else [pool.pod("other", node=key_of(host), activeDeadlineSeconds=60)]
+    gated = _replacement_of(pods[0]) | {"spec": pods[0]["spec"] | {"schedulingGates": [{"name": _POOL}]}}
+    pods[1]["metadata"]["finalizers"] = [FINALIZER]
+    limit = pool.random.choice(["never", "2s", "2s", "1m"])
+    settings = {"policy": "gpu", "holdAfter": "2s", "holdFactor": 0, "holdForLostMember": limit}
+    yield ConfigureScheduler(configuration(ganger=settings))
+    yield _build_apply_step(host, *others, *groups, *pods)
+    yield Work(3)
+    blocks: list[list[SituationStep]] = [
+        [_build_delete_step(pods[0])],
+        [_build_delete_step(pods[0]), _build_apply_step(gated)],
+        [_field_change_step(groups[-1], "minCount", 3)],
+        [_build_delete_step(groups[0]), _build_delete_step(pods[0])],
+        [_build_delete_step(pods[1])],  # its finalizer keeps it
+    ]
+    yield from pool.random.choice(blocks)
+    yield Work(3)
+    yield Restart()
+    yield _WORK_PAST_BACKOFF
+    yield _field_change_step(pods[1], "release")
+    yield from map(_build_delete_step, (gated, *pods, *others, *reversed(groups), host))
+
+
+def shrunken_gang(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps under the policy `gpu` in which a gang of three loses two members, and gets one new Pod.
+
+    The node of one member is deleted, so a spare node is kept for the gang. The other member terminates.
+    """
+    host, lost, spare = pool.node("node", 2), pool.node("lost", 1), pool.node("spare", 1)
+    group, *pods = pool.gang_manifests("gang", 3)
+    for member, its_node in zip(pods, (lost, host, host), strict=True):
+        member["spec"]["nodeName"] = key_of(its_node)
+    replacement = pool.pod("gang-new", group=group["metadata"]["name"])
+    yield ConfigureScheduler(configuration(ganger={"policy": "gpu", "holdForLostMember": "2s"}))
+    yield _build_apply_step(host, lost, spare, group, *pods)
+    yield Work()
+    yield _build_delete_step(lost)
+    yield _terminate_step(pods[1])
+    yield _build_apply_step(replacement)
+    yield Work(5)
+    yield from map(_build_delete_step, (replacement, *pods, group, host, spare))
+
+
 SITUATIONS: Final[dict[str, Callable[[_Pool], Iterator[SituationStep]]]] = {
     each.__name__: each
     for each in (
         *(lost_node, changed_objects, late_binding, lost_preemption, futile_hold, useful_hold),
+        *(replaced_member, replaced_gang, blocked_gang, shrunken_gang),
         *(one_pod_short, one_node_short, full_node, one_group_short, rivals, retries, late_commits),
     )
 }

@@ -1,5 +1,6 @@
 """ClusterMachine finds wrong rules at the size of examples/any_order.py, and reaches what they decide."""
 
+import re
 from collections import Counter
 from itertools import count
 from typing import get_args
@@ -50,6 +51,34 @@ def test_state_machine_detects_each_planted_scheduling_bug(sqlite_store, monkeyp
     fault(monkeypatch)
     with pytest.raises(DifferenceFound, match=report):
         run_machine(lambda: ClusterMachine(sqlite_store))
+
+
+@pytest.mark.parametrize(
+    ("fault", "situation", "report"),
+    [
+        (faults.terminating_members_count, "replaced_member", "is bound below its minCount"),
+        (faults.terminating_members_count, "replaced_gang", "evicts to start below its minCount"),
+        (faults.terminating_members_count, "replaced_gang", "is bound below its minGroupCount"),
+        (faults.nominations_never_expire, "blocked_gang", "has a nomination .* too few members"),
+        (faults.nominations_never_expire, "blocked_gang", "has a nomination .* scheduling gates"),
+        (faults.capacity_is_kept_for_any_gang, "shrunken_gang", "has kept capacity .* too few members"),
+    ],
+)
+def test_a_situation_finds_nodes_that_go_to_a_gang_that_cannot_start(
+    sqlite_store, monkeypatch, fault, situation, report
+):
+    fault(monkeypatch)
+
+    def is_reported(variant):
+        machine = ClusterMachine(sqlite_store)
+        machine.apply(machine.classes)
+        try:
+            machine.play_a_situation(situation, variant)
+        except DifferenceFound as found:
+            return re.search(report, str(found))
+        return None
+
+    assert any(map(is_reported, range(1, 30)))
 
 
 def test_printed_command_shows_rule_violation_after_the_bug_is_removed(sqlite_store, monkeypatch, capsys):
