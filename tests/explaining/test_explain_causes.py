@@ -329,7 +329,7 @@ def test_members_that_fit_in_refused_tree_are_listed_as_fitted() -> None:
     assert analysis_of(story, "Pod/default/one-0").note.startswith("it fits, but its group was not scheduled")
 
 
-def test_terminating_member_counts_as_running_and_is_noted() -> None:
+def test_terminating_member_is_named_and_not_counted_as_running() -> None:
     story = MemoryLog(node("n1", cpu="2"), group("g", 2), *members(2)).decide()
     story.append(
         ev.PodUpdated(
@@ -340,9 +340,9 @@ def test_terminating_member_counts_as_running_and_is_noted() -> None:
         )
     )
     gone = "Pod g-1 is being deleted"
-    assert analysis_of(story, GANG).note == f"2 members running, none pending; {gone}"
+    assert analysis_of(story, GANG).note == f"1 member running, none pending; {gone}"
     assert analysis_of(story.add(*members(1, first=2)).decide(), GANG).note.split("; ")[:2] == [
-        "2 members running, 1 pending",
+        "1 member running, 1 pending",
         gone,
     ]
 
