@@ -2,13 +2,16 @@
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
 from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.job_indexes import JOB_NAME
+from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.store.log import EventLog
+from ganger.why.question import why
 from support.running.binding_world import BindingWorld
 
 DEFAULT = default_policy_config("gpu")
@@ -147,6 +150,18 @@ def test_gang_stays_without_a_gang_that_may_use_its_nodes(sqlite_store, rival):
 def test_gang_stays_under_a_stored_configuration_without_the_setting(sqlite_store):
     world = World(sqlite_store, ev.SchedulerConfigured(gpu=GpuPolicy()))
     assert world.add_job().fail_to_start().add_rival().pass_time(900).deleted() == []
+
+
+@pytest.mark.parametrize(("job", "kind"), [({}, "wait"), ({"backoffLimit": 0}, "releaseShortGangs")])
+def test_why_advises_to_wait_only_for_a_release_that_will_come(sqlite_store, job, kind):
+    world = World(sqlite_store).add_job(**job).fail_to_start()
+    due = rfc3339(world.clock.now() + 300 * SECOND)
+    world.add_rival().pass_time(150).commit(())
+    told = why(world.cluster, kind_named("PodGroup"), "ns/b", budget=SearchBudget(200))
+    assert told.would_help[0].kind == kind
+    assert (f"wait until {due}, when ganger evicts PodGroup a" in told.would_help[0].change) == (
+        kind == "wait"
+    )
 
 
 def lose_member(world):

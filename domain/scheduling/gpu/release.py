@@ -18,7 +18,7 @@ from ganger.domain.state.wanted_pods import are_replaced_safely
 
 
 def times_gangs_become_releasable(state: State, policy: GpuPolicy) -> Iterator[int]:
-    return (at for _, at in _short_gangs_with_release_time(state, policy))
+    return (at for _, at in short_gangs_with_release_time(state, policy))
 
 
 def releasable_gangs(state: State, now: int) -> list[Group]:
@@ -27,7 +27,7 @@ def releasable_gangs(state: State, now: int) -> list[Group]:
     found = (
         ()
         if policy is None
-        else (root for root, at in _short_gangs_with_release_time(state, policy) if at <= now)
+        else (root for root, at in short_gangs_with_release_time(state, policy) if at <= now)
     )
     return sorted(found, key=lambda root: root.arrival)
 
@@ -57,7 +57,7 @@ def is_evicted_as_incomplete_gang(state: State, victim: Pod, now: int) -> bool:
     )
 
 
-def _short_gangs_with_release_time(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
+def short_gangs_with_release_time(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
     if policy.release_short_gang_after_us is not None:
         for name, vacancies in state.gpu.vacancies.items():
             if vacancies.short_us is not None and (root := state.group_of(name)) is not None:

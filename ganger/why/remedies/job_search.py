@@ -33,7 +33,7 @@ from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_se
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, running_job_of
 from ganger.why.checks.scheduling.evictions import is_preemption_overdue
-from ganger.why.remedies.release_short_gangs import try_releasing_short_gangs
+from ganger.why.remedies.release_short_gangs import try_releasing_short_gangs, try_waiting_for_release
 from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
 
 _EDITS_FOR_ONE_TRY: Final = 100
@@ -85,6 +85,10 @@ class JobSearch:
         if self._case.state.is_observe_only or self._outcome != "unschedulable":
             return None
         return try_releasing_short_gangs(self._case, self._trial, self._goal, self._budget)
+
+    def wait_for_release_remedy(self) -> Remedy | None:
+        """Return the remedy to wait, if the job starts once ganger has released a short gang."""
+        return try_waiting_for_release(self._case, self._trial, self._goal, self._budget)
 
     def find_changes(self, *only: Finder) -> HelpfulChanges:
         """Return the changes that would start the job now. `only` limits which searches run."""

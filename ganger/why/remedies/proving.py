@@ -325,7 +325,9 @@ class _RemedyTests:
             if (flag := search.preempt_others_remedy()) is not None:
                 yield verify_against_other_stages(case, self._findings, flag)
         with self._skip_search_on_failure("releaseShortGangAfter"):
-            if (setting := search.release_short_gangs_remedy()) is not None:
+            if (wait := search.wait_for_release_remedy()) is not None:
+                yield wait
+            elif (setting := search.release_short_gangs_remedy()) is not None:
                 yield (
                     setting
                     if setting.then_waits

@@ -1,4 +1,4 @@
-"""The remedy `releaseShortGangAfter`, for a job whose nodes are used by a gang below its minimum."""
+"""The remedies for a job whose nodes are used by a gang below its minimum."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -11,8 +11,9 @@ from ganger.counterfactuals.would_help import waiting_entity
 from ganger.domain.default_configuration import with_gpu_policy
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count
+from ganger.domain.scheduling.gpu.release import short_gangs_with_release_time
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.trial.trial import Trial
@@ -49,6 +50,29 @@ def try_releasing_short_gangs(case: Case, trial: Trial, goal: Ref, budget: Searc
     return Remedy(kind=Fix.RELEASE_SHORT_GANGS, phrase=phrase, evicts=tuple(victims), then_waits=must_wait)
 
 
+def try_waiting_for_release(case: Case, trial: Trial, goal: Ref, budget: SearchBudget) -> Remedy | None:
+    """Return the remedy to wait, if a release that is due later starts the object.
+
+    Raises `BudgetExhausted`.
+    """
+    state = trial.state
+    due = short_gangs_with_release_time(state, state.policy) if state.policy else ()
+    times = {root.subject: at for root, at in due if at > case.now}
+    if not times:
+        return None
+    budget.spend()
+    evicted = trial.fork().run(start_goal_for(state, goal.kind, goal.key, case.sibling_groups), budget)
+    victims = (state.pods[key] for key in evicted or () if key in state.pods)
+    released = sorted(times.keys() & map(state.entity_name, victims))
+    if not released:
+        return None
+    phrase = (
+        f"wait until {rfc3339(max(times[name] for name in released))}, when ganger evicts ",
+        *_describe_short_gangs(released),
+    )
+    return Remedy(kind=Fix.WAIT, phrase=phrase, proved=True)
+
+
 def _victims_with_setting(trial: Trial, start: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
     """Return the Pods that are evicted until the job starts; None if it does not start."""
     budget.spend()
@@ -63,8 +87,11 @@ def _describe_setting(state: State, released: Sequence[str]) -> Phrase:
     setting = f"releaseShortGangAfter: {format_duration(_SUGGESTED_US)}"
     if state.policy is None:
         setting = f"policy: gpu and {setting}"
+    return f"set {setting} in the scheduler's configuration, which evicts ", *_describe_short_gangs(released)
+
+
+def _describe_short_gangs(released: Sequence[str]) -> Phrase:
     return (
-        f"set {setting} in the scheduler's configuration, which evicts ",
         *join_first_few((Ref.parse(name),) for name in released),
         by_count(len(released), " if it stays below its minimum", " if they stay below their minimum"),
     )
