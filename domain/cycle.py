@@ -414,8 +414,12 @@ def _walk_group_findings(
     group, refused = outcome.branch.group, outcome.status is GroupStatus.UNSCHEDULABLE
     leaf = outcome.branch.is_leaf
     own_refusal = leaf and refused and outcome.refused_with is None
+    if leaf:
+        created = outcome.branch.bound + len(state.members_of(group.key).pending)
+    else:
+        created = len(outcome.branch.children)
     yield GroupFinding(
-        created=state.members_of(group.key).created_count if leaf else len(outcome.branch.children),
+        created=created,
         domain=outcome.domain,
         fitted=tuple(placed.pod.key for placed in outcome.placed) if own_refusal else (),
         group=group.subject,

@@ -168,7 +168,7 @@ class GroupFinding(Fact, frozen=True, kw_only=True):
     """
 
     created: int
-    """How many members the group has."""
+    """How many members the group has. The policy `gpu` leaves out those that are leaving their nodes."""
     domain: str | None = None
     """The value of the label `topology_key` on the chosen nodes. If the group fits in no domain, the domain
     that `message` is about."""

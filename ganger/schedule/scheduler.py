@@ -359,7 +359,7 @@ class LeaderTerm:
         with cluster.lock:
             now = cluster.clock.now()
             stuck = self._stuck_pods.newly_stuck_events(cluster.state, now)
-            timeouts = [*stuck, *expired_nomination_events(cluster.state, now)]
+            timeouts: list[Payload] = [*stuck, *expired_nomination_events(cluster.state, now)]
         if timeouts:
             commit(timeouts)
         with cluster.lock:

@@ -42,6 +42,8 @@ def test_replacements_of_terminating_members_start_together():
     cluster = GpuCluster(*nodes(3)).submit(job("old", 8, 2, **SLOW))
     delete(cluster, "old-0", "old-1").submit(members("old", 2, 3))
     assert lasting(cluster, "old") == []
+    (finding,) = cluster.told(ev.GroupAttempted)[-1].groups
+    assert (finding.scheduled, finding.created) == (1, 2)
     assert lasting(cluster.run(HOUR), "old") == ["old-2", "old-3"]
 
 
