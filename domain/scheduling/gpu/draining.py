@@ -179,12 +179,19 @@ def _last_blocker_times_per_slot(
 
 
 def soonest_tree_placement(
-    forecast: Forecast, usage: NodeUsage, gang: str, root: GroupToTry, among: Iterable[str], *, rules: bool
+    forecast: Forecast,
+    usage: NodeUsage,
+    gang: str,
+    root: GroupToTry,
+    among: Iterable[str],
+    *,
+    rules: bool,
+    greedy_tree: GroupToTry | None,
 ) -> tuple[list[PlacedPod], int]:
     """Return the earliest placement of a gang as running Pods end, and its time; NEVER if there is none.
 
     Only Pods on the nodes in `among` are assumed to end. All filters run. `usage` is modified: do not reuse
-    it.
+    it. `greedy_tree` is the gang as an attempt tries it, if that can fail where `root` fits.
     """
     state, now = forecast.state, forecast.now
     # 1. Sort the running Pods by their expected ends. Pods with the same end form one unit.
@@ -197,17 +204,19 @@ def soonest_tree_placement(
         ends.append(end)
         ending.append(DisruptionUnit(UnitKind.POD, 0, tuple(pod for _, pod in some)))
 
-    def place_after_pods_end(count: int) -> list[PlacedPod]:
+    def place_after_pods_end(count: int, tree: GroupToTry = root) -> list[PlacedPod]:
         nonlocal gone
         change = remove_victims_from_usage if count > gone else restore_victims_to_usage
         change(state, usage, ending[min(gone, count) : max(gone, count)], rules=rules)
         gone = count
-        outcome = schedule_tree(root, usage)
+        outcome = schedule_tree(tree, usage)
         unassume_placed_pods(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 
     # 2. If the gang fits without all units, find by bisection how many units must end.
     if not place_after_pods_end(len(ending)):
+        return [], NEVER
+    if greedy_tree is not None and not place_after_pods_end(len(ending), greedy_tree):
         return [], NEVER
     fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(place_after_pods_end(count)))
     return place_after_pods_end(fewest), ends[fewest]

@@ -154,7 +154,15 @@ class HoldCandidate:
         rules = inter_pod_rules_apply(state, pods)
         among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
         among = among if held is None else sorted(held)
-        placed, end = soonest_tree_placement(forecast, usage, entity.name, root, among, rules=rules)
+        greedy_tree = _tree_with_greedy_children(state, entity, root, self._members)
+        if greedy_tree is not None and held is not None:
+            # The held nodes have room only for the minimum, so the greedy tree is judged on all nodes.
+            if not self.capacity_free_soonest().room:
+                return NO_ROOM
+            greedy_tree = None
+        placed, end = soonest_tree_placement(
+            forecast, usage, entity.name, root, among, rules=rules, greedy_tree=greedy_tree
+        )
         # 4. Count the placed Pods by node and shape. The log names a shape by the first Pod that has it.
         first = {state.shape_of(pod): pod.key for pod in sorted(pods, key=lambda pod: pod.key, reverse=True)}
         # The stand-in for a follower has the key of its leader, and a number.
@@ -251,6 +259,15 @@ def _group_tree_at_minimum(state: State, entity: Entity, members: Sequence[Membe
         )
     alone = Group(entity.key, entity.uid, "gang", 1, entity.priority, PREEMPT_LOWER, None, None, 0, 0, 0, 0)
     return GroupToTry(alone, members=tuple(members))
+
+
+def _tree_with_greedy_children(
+    state: State, entity: Entity, minimal: GroupToTry, members: Sequence[Member]
+) -> GroupToTry | None:
+    """Return the tree with all its Pods, if a child may take the room of its siblings; otherwise None."""
+    if minimal.is_leaf or state.config.siblings == "lean":
+        return None
+    return build_group_to_try(state, state.tree_of(entity), members, prepare_group_for_attempt)
 
 
 def _nodes_with_unsuitable_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mask:

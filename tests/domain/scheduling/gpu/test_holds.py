@@ -9,7 +9,7 @@ from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.holds import NoHoldReason, explain_no_hold
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import deadline_of
-from ganger.testing.manifests import node, pod, topology_constraint
+from ganger.testing.manifests import composite, group, node, pod, topology_constraint
 from support.objects.claiming import claim_refs
 from support.objects.devices import claim, gpus, pool, request, resource
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -233,3 +233,15 @@ def test_pod_deadline_on_unusable_node_gives_no_expected_hold_time():
     cluster.submit(job("endless", 8, node="a100"), job("short", 8, node="h100", activeDeadlineSeconds=1000))
     cluster.submit(job("big", 4, 2, nodeSelector={"pool": "a100"})).run(100)
     assert no_hold_reason(cluster, "big")[:2] == (NoHoldReason.TOO_LONG, None)
+
+
+@pytest.mark.parametrize(("siblings", "node_of_next"), [("greedy", "n0"), ("lean", None)])
+@pytest.mark.parametrize("seconds_until_extra_pod", [0, 20])
+def test_tree_holds_no_nodes_if_one_child_would_take_all_of_them(
+    siblings, node_of_next, seconds_until_extra_pod
+):
+    cluster = GpuCluster(*nodes(1), holdAfter="10s", holdFactor=0, siblings=siblings).submit(job("busy", 4))
+    tree = [composite("top", 2), group("a", 1, parent="top"), group("b", 1, parent="top")]
+    cluster.submit([*tree, pod("a0", gpu=4, group="a"), pod("b0", gpu=4, group="b")])
+    cluster.run(seconds_until_extra_pod).submit([pod("a1", gpu=4, group="a")]).run(20)
+    assert cluster.submit(job("next", 4)).node_of("next") == node_of_next
