@@ -71,6 +71,8 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
             return not decision.victims
         case other if isinstance(other, ev.VolumePayload | ev.DevicePayload | ev.ClaimChange):
             return not decision.claims
+        case ev.NodeDeleted() as deleted_node if _loses_member_with_node(decision, deleted_node.key, state):
+            return False
         case ev.NodeUpdated() | ev.NodeDeleted() as changed:
             return changed.key not in decision.nodes and changed.key not in decision.domain_nodes
         case (
@@ -133,6 +135,14 @@ def _relies_on_pod(decision: "Decision", pod: str, group: str | None, node: str 
 def _is_bound_member(decision: "Decision", group: str | None, node: str | None) -> bool:
     """Whether a Pod on a node is a member of a group of the decision, so that its quorum may change."""
     return group is not None and node is not None and f"PodGroup/{group}" in decision.groups
+
+
+def _loses_member_with_node(decision: "Decision", node: str, state: State) -> bool:
+    """Whether `node` has a member of the decided gang. The policy `gpu` counts none on a deleted node."""
+    if state.policy is None:
+        return False
+    pods = map(state.pods.__getitem__, state.pods_by_node.pods_on(node))
+    return any(_is_bound_member(decision, pod.group, node) for pod in pods)
 
 
 def _bound_pod_may_join_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:

@@ -13,6 +13,7 @@ from ganger.domain.events.envelope import SCHEDULER, USER
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.state.gpu.minimum import lacks_members
 from ganger.domain.state.gpu.timeouts import next_timeout, timeout_events
 from ganger.domain.state.pre_bind import binding_outcome_events
 from ganger.domain.state.snapshots.codec import copy_state
@@ -168,6 +169,14 @@ def entities_with_missed_retry(state: State, now: int) -> list[str]:
 
 
 def _event_proves_missed_retry(state: State, entity: Entity, made: ev.Payload) -> bool:
+    if isinstance(made, ev.PodNominated) and made.node is None and _waits_for_lost_member(state, entity):
+        return False
     if not entity.is_pod or not isinstance(made, ev.PodEvicted):
         return True
     return made.node == state.pods[entity.key].nominated
+
+
+def _waits_for_lost_member(state: State, entity: Entity) -> bool:
+    """Whether the policy `gpu` leaves a gang its nominations until `holdForLostMember` has passed."""
+    root = state.group_of(entity.name)
+    return state.policy is not None and root is not None and lacks_members(state, root)

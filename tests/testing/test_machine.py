@@ -13,7 +13,9 @@ from hypothesis.stateful import rule, run_state_machine_as_test
 from ganger.domain import events as ev
 from ganger.history.kube_events import EVENT_TTL_US, events_about_pod, recent_events
 from ganger.store.engine import Store
+from ganger.testing.actions import Delete
 from ganger.testing.machine import ClusterMachine
+from ganger.testing.manifests import configuration
 from support.comparing.model_checker import CheckedCluster, ModelChecker
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.objects.memory_clusters import event_counts
@@ -106,3 +108,33 @@ def test_group_retains_attempt_count_while_only_a_terminating_pod_is_left() -> N
         each.payload for each in memory_cluster.settle().events if isinstance(each.payload, ev.GroupAttempted)
     ]
     assert [each.number for each in attempts] == [1, 2]
+
+
+def machine_under_gpu(store, *manifests):
+    machine = ClusterMachine(store)
+    machine.configure(configuration(ganger={"policy": "gpu"}))
+    machine.apply([*machine.classes, *manifests])
+    machine.work_until(0)
+    return machine
+
+
+def test_replacement_is_not_bound_if_the_node_of_the_other_member_is_deleted_before_the_commit(sqlite_store):
+    running = pod("old", gpu=1, group="g", node="n0")
+    machine = machine_under_gpu(sqlite_store, node("n0", gpu=1), node("n1", gpu=1), group("g", 2), running)
+    machine.apply([pod("new", gpu=1, group="g")])
+    machine.commit_after_newer_events(Delete("Node", "n0", None))
+    assert machine.state.pods["default/new"].node is None
+
+
+def test_preemptor_that_waits_for_a_lost_member_has_not_missed_a_retry(sqlite_store):
+    high = {"priorityClassName": "high"}
+    slow = {"gpu": 1, "node": "n0", "terminationGracePeriodSeconds": 40}
+    running = pod("low", **slow), pod("old", group="g", **slow, **high)
+    machine = machine_under_gpu(sqlite_store, node("n0", gpu=2), group("g", 2, **high), *running)
+    machine.delete("Pod", "default/low")
+    machine.apply([pod("new", gpu=1, group="g", **high)])
+    machine.work_until(0)
+    machine.delete("Pod", "default/old")
+    machine.work_until(0)
+    assert machine.state.pods["default/new"].nominated == "n0"
+    machine.no_retry_is_missed()
