@@ -15,6 +15,7 @@ from ganger.domain.scheduling.homogeneity import (
     bound_members_in_order,
     find_tree_fault,
 )
+from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import RootCause
@@ -66,7 +67,10 @@ def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Po
     Priority and policy are compared with the root group, the scheduler with the first of `members`.
     """
     first = members[0].spec.scheduler
-    pods = (*members, *state.bound_pods_below(root.kind, root.key))
+    of_other_schedulers = (
+        state.other_schedulers_pods(root) if has_rules_of_ganger_schedule(state, root) else ()
+    )
+    pods = (*members, *of_other_schedulers, *state.bound_pods_below(root.kind, root.key))
     if root.alpha is not None:
         return [pod for pod in pods if pod.spec.scheduler != first]
     return [

@@ -15,6 +15,7 @@ from ganger.why.question import why
 from support.running.binding_world import BindingWorld
 
 DEFAULT = default_policy_config("gpu")
+AFTER_TEN_MINUTES = ev.SchedulerConfigured(gpu=GpuPolicy(release_short_gang_after_us=600 * SECOND))
 DISRUPTED = [{"type": "DisruptionTarget", "status": "True"}]
 IGNORE = {"action": "Ignore", "onPodConditions": DISRUPTED}
 FAIL_IF_EVICTED = {"action": "FailJob", "onPodConditions": DISRUPTED}
@@ -195,3 +196,28 @@ def test_gang_stays_if_no_binding_has_left_it_short(sqlite_store, shorten, is_re
         world.add_member(3)
     assert world.pass_time(0).add_rival().pass_time(900).deleted() == []
     assert (len(world.facts(ev.BindingFailed)) > failures) == is_refused
+
+
+@pytest.mark.parametrize(
+    ("config", "job", "outlook"),
+    [
+        pytest.param(DEFAULT, {}, "waiting", id="by default"),
+        pytest.param(AFTER_TEN_MINUTES, {"backoffLimit": 0}, "waiting", id="after a stated time"),
+        pytest.param(DEFAULT, {"backoffLimit": 0}, "stuck", id="no release"),
+    ],
+)
+def test_outlook_knows_a_release_that_is_due(sqlite_store, config, job, outlook):
+    world = World(sqlite_store, config).add_job(**job).fail_to_start().add_rival().pass_time(150)
+    world.commit(())
+    told = why(world.cluster, kind_named("PodGroup"), "ns/b", budget=SearchBudget(200))
+    assert told.outlook == outlook
+    if outlook == "waiting":
+        assert not any("running jobs" in each.text for each in told.findings)
+        assert ["when ganger evicts PodGroup a" in each.change for each in told.would_help] == [True]
+
+
+def test_why_explains_a_released_gang_whose_job_names_another_scheduler(sqlite_store):
+    world = World(sqlite_store).add_job().fail_to_start().add_rival().pass_time(301)
+    world.commit(())
+    told = why(world.cluster, kind_named("PodGroup"), "ns/a", budget=SearchBudget(200))
+    assert any("scheduler default-scheduler" in each.text for each in told.findings)

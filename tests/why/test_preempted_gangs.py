@@ -7,7 +7,7 @@ from ganger.audit.story.story import build_story_page
 from ganger.cli.text.why import render_why
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain import events as ev
-from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
@@ -142,3 +142,10 @@ def test_job_behind_terminating_pods_is_not_told_to_wait_for_running_jobs(ask, p
     told = ask(cluster, "batch")
     assert told.outlook == "waiting"
     assert told.would_help[0].change == "wait until the terminating Pods are gone"
+
+
+@both_policies
+def test_terminating_pod_is_called_so(sqlite_store, policy):
+    cluster = in_log(preempted(policy), EventLog(sqlite_store, "pod"))
+    told = why(cluster, POD, "default/old-0", budget=SearchBudget(50))
+    assert told.headline == "Pod default/old-0 is terminating"

@@ -7,6 +7,7 @@ from msgspec import UNSET
 from ganger.advising.not_judged import QUOTA
 from ganger.domain.kube.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.objects import Pod
 from ganger.explaining.analysis import Analysis
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.interpreting.describing.figures import LogMoment, ObjectRef, VerdictKind
@@ -57,7 +58,13 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         wait=_wait_summary(case, status, with_reported, prospect) if case.level else WaitSummary(),
         stops=conclude_from_stops(case, findings, None if prospect is None else prospect.outlook),
         titles=group_display_names(case),
+        is_terminating=_is_terminating_pod(case),
     )
+
+
+def _is_terminating_pod(case: Case) -> bool:
+    pod = case.record
+    return isinstance(pod, Pod) and pod.deletion is not None and pod.node is not None and not pod.terminal
 
 
 def _wait_summary(

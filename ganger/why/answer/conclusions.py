@@ -117,6 +117,7 @@ class Conclusions:
     titles: dict[str, str] = field(default_factory=dict)
     blame: Blame = field(default_factory=Blame)
     stops: StopConclusions = field(default_factory=StopConclusions)
+    is_terminating: bool = False
 
     @classmethod
     def from_analysis(cls, analysis: Analysis) -> "Conclusions":
@@ -157,6 +158,7 @@ def build_explanation(
         or UNSET,
         stops=render_stops(concluded.stops.known, audience),
         was_interrupted=concluded.stops.was_interrupted or UNSET,
+        is_terminating=concluded.is_terminating or UNSET,
         stop_summary=render_stop_summary(concluded.stops, audience),
         changes=render_changes(concluded.blame, audience) or UNSET,
         changes_limits=concluded.blame.limits or UNSET,

@@ -233,6 +233,8 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     """How often the job was preempted, evicted or restarted. Left out if no stop is known."""
     was_interrupted: bool | UnsetType = UNSET
     """True if the job has no known stop, but was suspended after its start or lost Pods that had nodes."""
+    is_terminating: bool | UnsetType = UNSET
+    """True if the object is a Pod that is being deleted, and is still on its node."""
 
     def title_of(self, subject: str, otherwise: str) -> str:
         return (self.titles or {}).get(subject, otherwise)
@@ -407,4 +409,5 @@ def explanation_at_level(explanation: Explanation, level: int) -> Brief:
         findings=explanation.findings,
         stop_summary=explanation.stop_summary,
         was_interrupted=explanation.was_interrupted,
+        is_terminating=explanation.is_terminating,
     )

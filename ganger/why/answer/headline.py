@@ -89,7 +89,8 @@ def headline_of(answer: Brief) -> Headline:
         return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS, _BECAUSE)
     has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
     has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
-    return Headline(name, state, "", (), Effect.CLEARED if has_started and not has_ended else None)
+    is_well = has_started and not (has_ended or answer.is_terminating)
+    return Headline(name, state, "", (), Effect.CLEARED if is_well else None)
 
 
 def _state_with_outlook(answer: Brief, main: ShownFinding, state: str) -> str:
@@ -203,6 +204,8 @@ def _says_job_has_failed(finding: ShownFinding) -> bool:
 
 def _describe_object_state(answer: Brief) -> str:
     """Return the words after the name of a Pod or group, such as `is Scheduled, but not running`."""
+    if answer.is_terminating:
+        return "is terminating"
     state = f"is {answer.verdict.value}"
     if answer.verdict is VerdictKind.DELETED and findings_to_show(answer):
         return f"{state}, and could not start"

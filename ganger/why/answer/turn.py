@@ -17,6 +17,7 @@ from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.why.case.case import Case
+from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import latest_end_of, pod_will_end
 from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for, scarcest_resource
@@ -63,11 +64,15 @@ def with_turn(case: Case, main: Finding) -> Finding:
 
     if overtakers := _describe_overtakers(case, main):
         others += filter(None, [_anti_overtaking_remedy(case, main)])
+    # The search for remedies says when the release comes.
+    awaits_only_release = wait.kind == Fix.WAIT and bool(case.cached(pods_to_be_released))
+    if not awaits_only_release:
+        others.insert(0, _with_deadline_warning(case, wait))
     return replace(
         main,
         standing=_describe_standing(len(ahead), len(competitors.ahead), is_strict=is_strict),
         overtaking=overtakers and f"{overtakers} started before it",
-        remedies=(_with_deadline_warning(case, wait), *others),
+        remedies=tuple(others),
     )
 
 

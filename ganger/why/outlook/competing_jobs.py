@@ -18,6 +18,7 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
+from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.outlook.later_copies import copy_after_running_jobs
 
@@ -104,10 +105,13 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
             competes_cache[likeness] = any(map(shares_nodes, shapes)) and _gets_nodes_later(case, pod, demand)
         return competes_cache[likeness]
 
+    # A gang that is released for this job gives way to it.
+    released = {case.job_of(state.pods[key]) for key in case.cached(pods_to_be_released)}
+    rivals = (each for each, demand in waiting_rivals(state, entity) if competes_for_nodes(each, demand))
     others = [
         (scheduling_order_key(case, each), each)
-        for each, demand in waiting_rivals(state, entity)
-        if competes_for_nodes(each, demand)
+        for each in rivals
+        if not released or job_of_pod_or_entity(case, each) not in released
     ]
     others.sort(key=lambda each: each[0])
     place = scheduling_order_key(case, entity)

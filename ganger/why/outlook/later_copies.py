@@ -23,6 +23,7 @@ from ganger.trial.job_removal import group_deleted_event, pod_deleted_event
 from ganger.trial.setbacks import is_termination_overdue
 from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
+from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end, running_job_of
 from ganger.why.checks.awaited.idle_holders import quota_holder_of
 from ganger.why.checks.awaited.stalled_jobs import own_groups_of, unfinished_workload
@@ -123,7 +124,8 @@ def copy_after_running_jobs(case: Case) -> LaterCopy:
     def end_running_jobs(_: Case) -> LaterCopy:
         return copy_after_jobs(case, [job for job in users_of_nodes(case).ending if job not in spared])
 
-    return case.cached_for_all_jobs(end_running_jobs, (LaterCopy, spared, _scheduler_with_policy(case)))
+    key = LaterCopy, spared, _scheduler_with_policy(case), case.cached(pods_to_be_released)
+    return case.cached_for_all_jobs(end_running_jobs, key)
 
 
 def _scheduler_with_policy(case: Case) -> str:
@@ -213,11 +215,15 @@ def jobs_selected_by_affinity(case: Case) -> list[Ref]:
 
 
 def copy_after_jobs(case: Case, running_jobs: Iterable[Ref]) -> LaterCopy:
-    """Return a new copy on which `running_jobs` have ended, and deletions and evictions are complete."""
+    """Return a new copy on which `running_jobs` have ended, and deletions and evictions are complete.
+
+    The short gangs that ganger is going to release for this job have left their nodes, too.
+    """
     state = case.state
     trial = case.trial().with_published_policy(_scheduler_with_policy(case))
     leaving = (pod for pod in state.bound_pods() if pod.deletion is not None)
     trial.remove_pods(pod for pod in leaving if not is_termination_overdue(state, pod, case.now))
+    trial.remove_pods(state.pods[key] for key in case.cached(pods_to_be_released))
     others = [case.for_other_job(job) for job in running_jobs]
     _end_pods(trial, (pod for other in others if _has_pods_to_come(other) for pod in other.job.bound))
     _end_jobs(trial, [other for other in others if not _has_pods_to_come(other)])

@@ -22,6 +22,7 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
+from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import unfinished_job_objects
@@ -245,6 +246,8 @@ def _no_reservation_finding(case: Case, entity: Entity, no_hold: NoHold) -> Find
         why = (f" because jobs of a higher priority kept taking the nodes that {whose} had reserved",)
     elif no_hold.reason is NoHoldReason.KEPT_CAPACITY:
         why = (" because it needs capacity that is reserved for another job's next Pods",)
+    elif no_hold.reason is NoHoldReason.NEVER_FITS and case.cached(pods_to_be_released):
+        why, is_futile = (" while a gang that is below its minimum uses them",), True
     elif no_hold.reason is NoHoldReason.NEVER_FITS:
         is_futile = len(set(map(state.shape_of, state.pending_pods_of(entity)))) == 1
         if is_futile:
