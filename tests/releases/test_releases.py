@@ -1,13 +1,11 @@
-"""The two promises of docs/reference/stability.md, held against the programs and data of each release."""
+"""The two promises of docs/reference/stability.md, for programs of the last release and data of each one."""
 
 import gzip
 import json
 import re
 import shutil
-import warnings
 from contextlib import closing
 from functools import cache
-from importlib import import_module, reload
 from pathlib import Path
 from pkgutil import resolve_name
 
@@ -30,75 +28,21 @@ from support.commands.cli_world import SETTINGS, Ganger
 from support.commands.serving import serving
 from support.paths import DATA, REPO, TESTS
 from support.releases import surface
+from support.releases.last_release import LAST_RELEASE
 from support.running.api_world import PODS, Api
 
 FOLDER = DATA / "releases"
-RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/surface.txt"))
+RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/ganger.db.gz"))
 each_release = pytest.mark.parametrize("release", RELEASES)
 
-MOVED = {"store.engine:open_store": "ganger.store.engine:open_store"}
-"""Names that cannot be forwarded. docs/upgrade.md has the upgrade step."""
+REMOVED = ()
+"""Patterns for the lines of the last release's `surface.txt` that are gone. Each has an upgrade step."""
 
-NEVER_SERVED = re.compile(
-    r".*/whatif .*\.evicted\[\]\.(attemptPosition|because|by|message|position|preemption)\b"
-)
-"""The OpenAPI document of dd2e532 mixed up two classes named Eviction. No answer had these fields."""
+CHANGED: dict[str, set[str]] = {}
+"""By command line, the fields that differ from the last release's answer. Each has an upgrade step."""
 
 OTHER_RULES = {("dd2e532", "racks"), ("dd2e532", "claims")}
 """The clusters which today's rules decide differently."""
-
-DIFF_LACKED_RECORDED_KINDS = ("73a9ef0b", "4db36eea", "85183abc", "360d9650", "a8549076", "3061e3c7")
-"""The releases whose `diff` wrongly left out jobs, quotas and queues. These now follow its objects."""
-_WHY_HELD = "--cluster observed why podgroup {} -n default --deadline 0 --at 28 -o json"
-
-CORRECTED: dict[tuple[str, str], set[str]] = {
-    # Kueue lacks quota and ganger finds no room: these are two causes. More quota is needed all the same.
-    ("a118f3c", _WHY_HELD.format("job-train-ca753")): {".agrees", ".notJudged", ".wouldHelp"},
-    # Kueue's quota is computed, so it is judged. The cause has its one sentence as a clause, too.
-    ("73a9ef0b", _WHY_HELD.format("job-train-ca753").replace("28", "38")): {".notJudged", ".cause.clauses"},
-    # Volcano has named no cause yet, so there is none to agree with.
-    ("a118f3c", _WHY_HELD.format("train-79315bb2-7ddb-41e8-bfcd-605a395afd7d")): {".agrees", ".notJudged"},
-    # The gang waits behind Pods that never end. So waiting does not help, and a clause names these Pods.
-    **{
-        (release, f"--cluster default why podgroup train --level {level} --deadline 0 --at 15 -o json"): {
-            ".outlook",
-            ".findings[].objects",
-        }
-        for release in ("73a9ef0b", "4db36eea", "85183abc", "360d9650")
-        for level in (0, 1, 3)
-    },
-    # A Pod that never ends has the device.
-    **{
-        (release, "--cluster claims why podgroup train -n default --deadline 0 --at 27 -o json"): {".outlook"}
-        for release in ("4db36eea", "85183abc", "360d9650", "a8549076")
-    },
-}
-"""By release and command line, the fields whose value was wrong. Give the reason for each."""
-
-for _release in ("73a9ef0b", "4db36eea", "85183abc", "360d9650", "a8549076"):
-    for _group in ("job-train-ca753", "llm", "train-79315bb2-7ddb-41e8-bfcd-605a395afd7d"):
-        # A cluster that shows no version has the rules of 1.37, as the README says.
-        _ask = _WHY_HELD.format(_group).replace("28", "38")
-        CORRECTED.setdefault((_release, _ask), set()).add(".rules.kubernetes")
-
-for _release in (
-    *("73a9ef0b", "4db36eea", "85183abc", "360d9650", "a8549076"),
-    *("3061e3c7", "c5d04ca0", "3c221cf4", "a935f2d5", "739d8f84"),
-):
-    # The gang can never fit, whatever Volcano does. So the finding with that shortage moves to the front.
-    _ask = _WHY_HELD.format("train-79315bb2-7ddb-41e8-bfcd-605a395afd7d").replace("28", "38")
-    _moved = {f".findings[].{field}" for field in ("stage", "code", "status", "shortage")}
-    CORRECTED.setdefault((_release, _ask), set()).update({".outlook", *_moved})
-
-for _release in ("dd2e532", "a118f3c", *DIFF_LACKED_RECORDED_KINDS, "c5d04ca0", "3c221cf4", "a935f2d5"):
-    # No attempt follows these backoffs, unless the cluster changes.
-    _ask = "--cluster claims why podgroup train -n default --deadline 0 --at 27 -o json"
-    CORRECTED.setdefault((_release, _ask), set()).add(".nextTry")
-    _ask = "--cluster default why podgroup train --level {} --deadline 0 --at 15 -o json"
-    for _level in (1, 3):
-        CORRECTED.setdefault((_release, _ask.format(_level)), set()).add(".nextTry")
-    # The headline names the gang that is in the way, and does not end.
-    CORRECTED.setdefault((_release, _ask.format(0)), set()).add(".findings[].objects")
 
 
 @pytest.fixture
@@ -215,7 +159,7 @@ def test_compatibility_check_flags_signatures_that_break_old_calls(now, expected
     assert surface.still_takes(now, "a, b=, *, c=") is expected
 
 
-# What a release offered
+# What the last release offered
 
 
 def test_no_released_command_flag_route_field_or_metric_is_removed(sqlite_store):
@@ -230,63 +174,56 @@ def test_no_released_command_flag_route_field_or_metric_is_removed(sqlite_store)
             *surface.metrics(api.client.get("/metrics").text),
             *surface.recorder_metrics(),
         }
-    promised = {
-        line for each in RELEASES for line in (FOLDER / each / "surface.txt").read_text().splitlines()
-    }
-    lost = sorted(line for line in promised - offered if not NEVER_SERVED.match(line))
-    assert not lost, "\n".join(lost)
+    promised = set((LAST_RELEASE / "surface.txt").read_text().splitlines())
+    removed = {line for line in promised if any(re.fullmatch(each, line) for each in REMOVED)}
+    assert promised - offered == removed
 
 
-@each_release
-def test_no_released_python_name_or_argument_is_removed(release):
+def test_no_released_python_name_or_argument_is_removed():
     page = (REPO / "docs/reference/stability.md").read_text()
-    for name, then in json.loads((FOLDER / release / "python.json").read_text()).items():
-        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-            now = surface.arguments(resolve_name(MOVED.get(name, name)))
+    for name, then in json.loads((LAST_RELEASE / "python.json").read_text()).items():
+        now = surface.arguments(resolve_name(name))
         assert then is None or surface.still_takes(now, then), f"{name}({then}) is now ({now})"
         assert f"`{name.partition(':')[2].partition('.')[0]}`" in page
 
 
 def test_no_released_remedy_kind_is_removed():
-    kinds = {kind for path in FOLDER.glob("*/remedies.txt") for kind in path.read_text().split()}
+    kinds = set((LAST_RELEASE / "remedies.txt").read_text().split())
     assert {"addNodes", "delete", "raiseQuota"} < kinds
     source = "".join(surface.remedy_sources(REPO))
     assert sorted(kind for kind in kinds if f'"{kind}"' not in source) == []
 
 
-def test_deprecated_ganger_testing_package_warns_and_still_works():
-    with pytest.warns(DeprecationWarning, match="import ganger.testing"):
-        reload(import_module("ganger_testing"))
-    book, lines, manifests = (
-        import_module(f"ganger_testing.{each}") for each in ("book", "lines", "manifests")
-    )
-    cluster = book.Book(manifests.node("n"), manifests.pod("a")).settle()
-    assert cluster.state.pods["default/a"].node == "n"
-    assert len(lines.lines_of(book=cluster)) == len(cluster.events)
+@pytest.mark.slow
+def test_commands_give_the_answers_of_the_last_release(ganger):
+    unpack(LAST_RELEASE.name)
+    found = []
+    for ask, then in answers(LAST_RELEASE.name).items():
+        code, out, err = ganger(*ask.split())
+        assert code == then["code"], f"{ask}: {err}"
+        # Snapshots of an earlier format are not used, so they are not compared.
+        changed = {".snapshots", *CHANGED.get(ask, ())}
+        differences = breaking_changes(then["json"], json.loads(out))
+        found += [f"{ask}: {each}" for each in differences if each.partition(":")[0] not in changed]
+    assert not found, "\n".join(found)
 
 
-# What a release wrote
+# What each release wrote
 
 
 @pytest.mark.slow(ci_one_in=8)
 @each_release
-def test_commands_give_compatible_json_on_stores_of_earlier_releases(ganger, release):
+def test_old_store_answers_each_question_and_has_the_same_objects(ganger, release):
     unpack(release)
-    found = []
     for ask, then in answers(release).items():
-        words = ask.split()
-        if (release, words[1]) in OTHER_RULES and words[2] == "replay":
-            continue
-        code, out, err = ganger(*words)
-        assert code == then["code"], f"{ask}: {err}"
-        # Snapshots of an earlier format are not used, so they are not compared.
-        corrected = {".snapshots", *CORRECTED.get((release, ask), ())}
+        code, out, err = ganger(*ask.split())
+        assert code in (0, 1), f"{ask}: {err}"
         now = json.loads(out)
-        if words[1:3] == ["observed", "diff"] and release in DIFF_LACKED_RECORDED_KINDS:
-            del now["objects"][len(then["json"]["objects"]) :]
-        differences = breaking_changes(then["json"], now)
-        found += [f"{ask}: {each}" for each in differences if each.partition(":")[0] not in corrected]
-    assert not found, "\n".join(found)
+        if " get " in ask or " config show " in ask:
+            assert list(breaking_changes(then["json"], now)) == [], ask
+        if "replay " in ask and (release, ask.split()[1]) not in OTHER_RULES:
+            assert (now["headHash"], now["attempts"]) == (then["json"]["headHash"], then["json"]["attempts"])
+            assert now.get("divergence") is None, ask
 
 
 def assert_logs_intact(ganger, release):

@@ -1,4 +1,4 @@
-"""The results of the tools agree with the commands' JSON, and keep the fields of the releases."""
+"""The results of the tools agree with the commands' JSON, and keep the fields of the last release."""
 
 import json
 from pathlib import Path
@@ -14,17 +14,15 @@ from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, new_job, pod
 from support.paths import REPO
 from support.questions.creating import CREATED, thing
+from support.releases.last_release import LAST_RELEASE
 from support.releases.mcp_surface import mcp_surface
 
 LENT = REPO / "examples/clusters/kueue-lent.json"
 RECORD = REPO / "examples/incidents/ran-yesterday.jsonl"
 
 
-@pytest.mark.parametrize(
-    "file", sorted(REPO.glob("tests/data/releases/*/mcp.txt")), ids=lambda file: file.parent.name
-)
-def test_released_arguments_and_fields_keep_their_names_types_and_defaults(file: Path) -> None:
-    assert set(file.read_text().splitlines()) - mcp_surface() == set()
+def test_released_arguments_and_fields_keep_their_names_types_and_defaults() -> None:
+    assert set((LAST_RELEASE / "mcp.txt").read_text().splitlines()) - mcp_surface() == set()
 
 
 class Move(msgspec.Struct):

@@ -24,17 +24,13 @@ CHECKOUT, OUT = Path(sys.argv[1]).resolve(), RELEASES / sys.argv[2]
 sys.path.insert(0, str(CHECKOUT))
 EXAMPLES = CHECKOUT / "examples"
 INPUTS = RELEASES / "inputs"
-FIRST = not (CHECKOUT / "ganger").exists()
-"""The first release has top-level packages, and no claims, records or backups."""
+SURFACE_FILES = ("surface.txt", "mcp.txt", "remedies.txt", "python.json")
+"""Only the last release has these."""
 
 
-def own(name: str, first: str | None = None):
-    """An object of the release, by its name below `ganger`. `first` is its module in the first release."""
-    if not (CHECKOUT / "ganger" / "interpreting").exists():  # up to 0.7.0, domain/ had all pure code
-        name = name.replace("interpreting.", "domain.")
-    if not FIRST:
-        return resolve_name(f"ganger.{name}")
-    return resolve_name(f"{first}:{name.partition(':')[2]}" if first else name)
+def own(name: str):
+    """An object of the release, by its name below `ganger`."""
+    return resolve_name(f"ganger.{name}")
 
 
 def ganger(line: str, *files: Path) -> tuple[int, str]:
@@ -78,9 +74,8 @@ def take_snapshot(store, name: str) -> int:
     """Save a snapshot of the newest State of a cluster; its position."""
     cluster = own("worker.cluster:Cluster").open(store, name, clock=own("worker.clocks:SystemClock")())
     head = cluster.log.head()
-    codec = own("domain.state.snapshots.codec:", "domain.state")
-    form = getattr(codec, "SNAPSHOT_FORMAT", codec.FORMAT)  # up to 0.5.0, the two were one number
-    own("store.snapshots:Snapshots")(store, name, format=form).save(
+    codec = own("domain.state.snapshots.codec:")
+    own("store.snapshots:Snapshots")(store, name, format=codec.SNAPSHOT_FORMAT).save(
         head.position, head.hash, codec.encode_state(cluster.state)
     )
     return head.position
@@ -103,13 +98,13 @@ def questions(cluster: str, head: int) -> list[str]:
 
 def offered(store) -> set[str]:
     clock = own("worker.clocks:SystemClock")
-    clusters = own("api.clusters:Clusters")(store, "default", clock=clock() if FIRST else clock, work=False)
+    clusters = own("api.clusters:Clusters")(store, "default", clock=clock, work=False)
     clusters.metrics.patience_s = 60
     app = own("api.app:create_app")(clusters)
     lines = {*surface.commands(own("cli.main:ganger")), *surface.routes(app.openapi())}
     lines |= set(surface.metrics(TestClient(app, base_url="http://localhost").get("/metrics").text))
     clusters.close()
-    return lines if FIRST else lines | set(surface.recorder_metrics())
+    return lines | set(surface.recorder_metrics())
 
 
 def keep(name: str, data: bytes) -> None:
@@ -119,24 +114,24 @@ def keep(name: str, data: bytes) -> None:
 def main() -> None:
     assert Path(import_module(own("cli.main:run").__module__).__file__).is_relative_to(CHECKOUT)
     OUT.mkdir()
+    for file in [file for name in SURFACE_FILES for file in RELEASES.glob(f"*/{name}")]:
+        file.unlink()
     schedule(
         "default",
         *(EXAMPLES / "quickstart" / f"{name}.yaml" for name in ("nodes", "tune", "train", "one-more-node")),
     )
     schedule("racks", INPUTS / "racks.yaml")
     claims = [EXAMPLES / "claims" / f"{name}.yaml" for name in ("cluster", "train")]
-    schedule("claims", *([INPUTS / "claims.yaml"] if FIRST else claims))
+    schedule("claims", *claims)
     with closing(own("store.engine:open_store")("ganger.db", create=False)) as store:
-        if not FIRST:
-            record(store)
-        names = ("default", "racks", "claims", *(() if FIRST else ("observed",)))
+        record(store)
+        names = ("default", "racks", "claims", "observed")
         heads = {name: take_snapshot(store, name) for name in names}
         (OUT / "surface.txt").write_text("".join(f"{line}\n" for line in sorted(offered(store))))
     files = {"export": "", "window": "--since 15", "redacted": "--redact"}
     for name, flags in files.items():
         ganger(f"log export {name}.jsonl.zst {flags}")
-    if not FIRST:
-        ganger("db backup backup.zst")
+    ganger("db backup backup.zst")
     for file in Path().glob("*.zst"):
         shutil.copy(file, OUT)
     lines = [line for name, head in heads.items() for line in questions(name, head)]

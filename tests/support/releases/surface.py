@@ -24,8 +24,8 @@ PYTHON_PAGES = (
     "reference/plugins.md",
     "reference/python.md",
 )
-_IMPORT = re.compile(r"^from ((?:ganger|store)[\w.]*) import (\([^)]+\)|.+)$", re.MULTILINE)
-_MODULE = re.compile(r"`(ganger[._]testing\.\w+)`")
+_IMPORT = re.compile(r"^from (ganger[\w.]*) import (\([^)]+\)|.+)$", re.MULTILINE)
+_MODULE = re.compile(r"`(ganger\.testing\.\w+)`")
 _CODE = re.compile(r"```python.*?```|`[^`\n]+`", re.DOTALL)
 _NOT_DOCUMENTED = {
     "ganger.domain.nodes.plugins.plugin:ClusterFacts.namespaces",
@@ -110,8 +110,7 @@ def recorder_metrics() -> Iterator[str]:
 def remedy_sources(checkout: Path) -> list[str]:
     """Return the texts of the modules in `checkout` that can make remedies."""
     in_ganger = ("interpreting", "explaining", "counterfactuals", "trial", "why")
-    older = ("live", "queries")
-    folders = ("domain", *(f"ganger/{each}" for each in in_ganger), *older)
+    folders = ("domain", *(f"ganger/{each}" for each in in_ganger))
     paths = (path for each in folders for path in checkout.glob(f"{each}/**/*.py"))
     return [path.read_text() for path in paths if "admission" not in path.relative_to(checkout).parts[:3]]
 
