@@ -137,7 +137,8 @@ class HoldCandidate:
         avoided_nodes.exclude_dra_gpus(usage, map(usage.names.__getitem__, np.flatnonzero(self._wrong_gpus)))
         root = _group_tree_at_minimum(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
-        is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not (key and root.bound)
+        is_pinned = key and root.running
+        is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not is_pinned
         # 2. Where resources alone decide, count the Pods that fit on each node. That is far faster.
         if is_plain and not any(
             s.claimant or s.host_ports or relevant_topology_counts(usage, s) for s in self._shapes

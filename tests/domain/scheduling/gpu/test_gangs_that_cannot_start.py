@@ -172,3 +172,13 @@ def test_snapshot_knows_when_a_nomination_expires():
     cluster = preemptor_without_quorum().run(60)
     assert next_timeout(decode_state(encode_state(cluster.state))) == cluster.now + 60 * SECOND
     assert cluster.run(60).state.gpu.gated_preemptors == {}
+
+
+def test_gang_holds_the_rack_of_its_terminating_members_although_another_is_free():
+    one_rack = {"schedulingConstraints": {"topology": [{"key": "rack"}]}}
+    cluster = GpuCluster(*nodes(4, per_rack=2), holdAfter="10s", holdFactor=0)
+    own = cluster.submit(job("old", 8, 2, of_group=one_rack, **SLOW)).nodes_of("old")
+    delete(cluster, "old-0", "old-1").submit(members("old", 2, 3)).run(20)
+    assert sorted(cluster.held()["old"]) == own
+    assert len(cluster.submit(job("next", 8, 2)).nodes_of("next")) == 2
+    assert cluster.run(HOUR).nodes_of("old") == own
