@@ -44,6 +44,11 @@ class MemberCounts:
         """The `placed` Pods whose binding is written."""
         return sum(self._pods[key].assumed is None for key in self._members.get(leaf, _NO_MEMBERS).bound)
 
+    def staying(self, leaf: str) -> int:
+        """The `bound` Pods that are not terminating."""
+        placed = map(self._pods.__getitem__, self._members.get(leaf, _NO_MEMBERS).bound)
+        return sum(pod.assumed is None and pod.deletion is None for pod in placed)
+
     def placed_with_followers(self, leaf: str) -> int:
         """The `placed` Pods, and the workers that are created once a placed leader has its node."""
         placed = self._members.get(leaf, _NO_MEMBERS).bound

@@ -24,8 +24,8 @@ class StartGoal(NamedTuple):
     def is_reached(self, state: State) -> bool:
         """Whether the Pod is bound, or the group has its minimum and more bound Pods than before.
 
-        A Pod which has a node but waits for a volume or a device does not count. Neither does a new Pod whose
-        ResourceClaimTemplate was not read: the trial ignores its devices.
+        A member that is terminating, or still waits for a volume or a device, does not count. Neither does a
+        new Pod whose ResourceClaimTemplate was not read: the trial ignores its devices.
         """
         return self._is_pod_or_gang_bound(state) and (
             not self.devices_were_read or _are_device_objects_read(state, self.kind, self.key)
@@ -37,18 +37,17 @@ class StartGoal(NamedTuple):
             return pod is not None and pod.bound_to is not None and not pod.terminal
         group = state.groups_of_kind(self.kind).get(self.key)
         counts, leaves = state.member_counts(), state.leaf_group_keys(self.kind, self.key) if group else ()
-        bound = sum(counts.bound(leaf) for leaf in leaves if leaf not in self.siblings)
+        bound = sum(counts.staying(leaf) for leaf in leaves if leaf not in self.siblings)
         if group is None or bound <= self.bound:
             return False
         return state.forest.tree(group).has_minimum(
-            lambda leaf: counts.bound(leaf) + counts.placed_with_followers(leaf) - counts.placed(leaf)
+            lambda leaf: counts.staying(leaf) + counts.lasting_with_followers(leaf) - counts.lasting(leaf)
         )
 
 
 def start_goal_for(state: State, kind: str, key: str, siblings: Collection[str] = ()) -> StartGoal:
-    bound = (
-        0 if kind == "Pod" else sum(pod.group not in siblings for pod in state.bound_pods_below(kind, key))
-    )
+    placed = () if kind == "Pod" else state.bound_pods_below(kind, key)
+    bound = sum(pod.group not in siblings and pod.deletion is None for pod in placed)
     return StartGoal(
         kind, key, bound, state.observed is not None and _are_device_objects_read(state, kind, key), siblings
     )

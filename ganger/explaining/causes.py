@@ -40,6 +40,7 @@ from ganger.interpreting.describing.next_try import (
     describe_minimum_and_count,
     describe_uncounted_pods,
 )
+from ganger.interpreting.findings.shortage_words import describe_pinned_domain
 
 _CLAIM_CAUSES = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)
 
@@ -283,7 +284,8 @@ def _last_tried_domain_clause(path: Sequence[GroupFinding]) -> str:
 def _pinned_domain_clauses(state: State, last: GroupFinding) -> tuple[str, ...]:
     """Return a clause if running members tie the group to one topology domain; else nothing."""
     kind, _, key = last.group.partition("/")
-    nodes = {pod.node for pod in state.bound_pods_below(kind, key)}
+    bound = state.bound_pods_below(kind, key)
+    nodes = {pod.node for pod in bound}
     domains = {
         state.nodes.facts(node).labels.get(str(last.topology_key))
         for node in nodes
@@ -291,7 +293,8 @@ def _pinned_domain_clauses(state: State, last: GroupFinding) -> tuple[str, ...]:
     }
     if len(last.placements) != 1 or domains != {last.placements[0].domain}:
         return ()
-    return (f"members already run in {last.placements[0].domain}, so the others must run there, too",)
+    is_terminating = all(pod.deletion is not None for pod in bound)
+    return (describe_pinned_domain(last.placements[0].domain, is_terminating=is_terminating),)
 
 
 def _explain_unfit_group(
@@ -380,9 +383,11 @@ def _explain_refusal_without_misfit(state: State, last: GroupFinding) -> tuple[s
     within_reach = last.scheduled + last.remaining
     if kind != POD_GROUP or within_reach >= last.minimum:
         return "too few of its members fit", last.text
-    text = f"only {within_reach} of the {last.minimum} Pods it needs can be tried"
+    pods = (
+        f"only {within_reach} of the {last.minimum} Pods it needs" if within_reach else "it has no Pod that"
+    )
     group = state.groups.get(key)
-    return (text, *(() if group is None else describe_uncounted_pods(state, group)))
+    return (f"{pods} can be tried", *(() if group is None else describe_uncounted_pods(state, group)))
 
 
 def describe_gated_group(question: Question, group: Group) -> str:

@@ -170,7 +170,10 @@ def _split_domains_cause(state: State, group: Group, broken: TreeRule) -> RootCa
     lost = places.pop(None, [])
     if broken is TreeRule.NO_DOMAIN and lost:
         first = next(pod for pod in bound_members_in_order(state, state.forest.tree(group)) if pod in lost)
-        summary = f"a member runs on {first.node}, which has no label {group.topology_key}"
+        if first.node in state.node_records:
+            summary = f"a member runs on {first.node}, which has no label {group.topology_key}"
+        else:
+            summary = f"a member is bound to {first.node}, which has been deleted"
         where = f"that member is {format_pod_names([first])}"
     elif broken is TreeRule.SEVERAL_DOMAINS and len(places) > 1:
         noun, domains = domain_noun(group.topology_key), first_few(map(str, places))

@@ -113,9 +113,12 @@ def _count_terminating_members(state: State, group: Group) -> int:
     if group.kind == POD_GROUP:
         bound = state.bound_pods_below(group.kind, group.key)
         return sum(pod.deletion is not None and pod.assumed is None for pod in bound)
-    children = (child.group for child in state.forest.tree(group).children)
-    bound_children = (each for each in children if not members_awaiting_binding(state, each))
-    return sum(state.has_minimum(each) and not state.has_lasting_minimum(each) for each in bound_children)
+    counts = state.member_counts()
+    return sum(
+        child.has_minimum(counts.placed) and not child.has_minimum(counts.staying)
+        for child in state.forest.tree(group).children
+        if not members_awaiting_binding(state, child.group)
+    )
 
 
 def _count_assumed_members(state: State, group: Group) -> int:

@@ -28,7 +28,7 @@ from ganger.explaining.topology_domains import (
     results_per_tried_domain,
     summarize_domains,
 )
-from ganger.interpreting.describing.figures import Placement, TreeNode, VerdictKind
+from ganger.interpreting.describing.figures import Placement, Quorum, TreeNode, VerdictKind
 
 _HAS_MINIMUM_TEXT = "has its minimum, further members do not fit"
 
@@ -128,6 +128,7 @@ def _build_tree_node(
         refused_domains=0 if tried is None or tried.status not in REFUSED_STATUSES else len(tried.placements),
         gated=gated_pods or UNSET,
         skipped=is_skipped or UNSET,
+        terminating=quorum.terminating,
         children=children,
     )
 
@@ -172,9 +173,17 @@ def _describe_group_state(
         case VerdictKind.WAITING_ON_BINDING:
             return "decided, waiting for its volumes or devices"
         case VerdictKind.SCHEDULED:
-            return "running" if build_quorum(question, group).scheduled else "finished"
+            return _describe_group_without_waiting_pods(build_quorum(question, group))
         case _:
             return "created after the last attempt"
+
+
+def _describe_group_without_waiting_pods(quorum: Quorum) -> str:
+    if not quorum.terminating:
+        return "running" if quorum.scheduled else "finished"
+    if quorum.terminating == quorum.scheduled:
+        return "terminating"
+    return "running" if quorum.scheduled - quorum.terminating >= quorum.min_count else "below its minimum"
 
 
 def _describe_group_finding(findings: FindingsByGroup, tried: GroupFinding) -> str:

@@ -221,3 +221,12 @@ def test_why_explains_a_released_gang_whose_job_names_another_scheduler(sqlite_s
     world.commit(())
     told = why(world.cluster, kind_named("PodGroup"), "ns/a", budget=SearchBudget(200))
     assert any("scheduler default-scheduler" in each.text for each in told.findings)
+
+
+@pytest.mark.parametrize(("job", "is_due"), [({}, True), ({"backoffLimit": 0}, False)])
+def test_why_tells_a_short_gang_when_it_can_be_released(sqlite_store, job, is_due):
+    world = World(sqlite_store).add_job(**job).fail_to_start()
+    due = rfc3339(world.clock.now() + 300 * SECOND)
+    world.pass_time(150).commit(())
+    told = why(world.cluster, kind_named("PodGroup"), "ns/a", budget=SearchBudget(200))
+    assert any(f"from {due}, ganger may evict its Pods" in each.text for each in told.findings) == is_due

@@ -13,6 +13,7 @@ from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt
 from ganger.store.log import EventLog
+from ganger.testing.manifests import composite, group, pod
 from ganger.why.question import why
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.questions.asking import codes, in_log
@@ -20,6 +21,7 @@ from support.questions.asking import codes, in_log
 HOUR = 3600
 SLOW = {"terminationGracePeriodSeconds": HOUR}
 WHOLE = {"disruptionMode": {"all": {}}}
+ONE_RACK = {"schedulingConstraints": {"topology": [{"key": "rack"}]}}
 
 both_policies = pytest.mark.parametrize("policy", ["kube-scheduler", "gpu"])
 
@@ -47,8 +49,8 @@ def replacements():
 
 def delete(cluster, *names):
     for name in names:
-        pod = cluster.state.pods[f"default/{name}"]
-        cluster.append(ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group))
+        gone = cluster.state.pods[f"default/{name}"]
+        cluster.append(ev.PodDeleted(key=gone.key, uid=gone.uid, group=gone.group))
     return cluster.run(0)
 
 
@@ -149,3 +151,83 @@ def test_terminating_pod_is_called_so(sqlite_store, policy):
     cluster = in_log(preempted(policy), EventLog(sqlite_store, "pod"))
     told = why(cluster, POD, "default/old-0", budget=SearchBudget(50))
     assert told.headline == "Pod default/old-0 is terminating"
+
+
+def member(group_name, number):
+    return pod(f"{group_name}-{number}", group=group_name, gpu=8, restartPolicy="Never", **SLOW)
+
+
+def terminate(cluster, *names):
+    for name in names:
+        cluster.delete("Pod", name)
+    return cluster.run(0)
+
+
+def words(told, level=1):
+    return " ".join(render_why(told, level=level).plain.split())
+
+
+@both_policies
+def test_tree_whose_members_are_terminating_is_not_shown_as_started(ask, policy):
+    tree = [composite("top", 2), group("a", 1, parent="top"), group("b", 1, parent="top")]
+    cluster = GpuCluster(*nodes(2), policy=policy).submit([*tree, member("a", 0), member("b", 0)])
+    told = ask(terminate(cluster, "a-0"), "a")
+    assert "top: needs 2 groups, has 2, 1 started, 1 terminating" in words(told)
+    assert "a: needs 1 Pod, has 1, 1 terminating" in words(told)
+    assert "top 2 groups 2 1 below its minimum a 1 Pod 1 0 terminating b 1 Pod 1 1 running" in words(told, 2)
+
+
+@pytest.mark.parametrize(
+    ("new", "count"), [([], "it has no Pod that"), ([2], "only 1 of the 2 Pods it needs")]
+)
+def test_gang_with_too_few_replacements_is_told_which_pods_do_not_count(ask, new, count):
+    tree = [composite("top", 2), group("a", 2, parent="top"), group("b", 1, parent="top")]
+    cluster = GpuCluster(*nodes(6)).submit([*tree, member("a", 0), member("a", 1), member("b", 0)])
+    terminate(cluster, "a-0", "a-1", "b-0").submit([member("b", 1), *(member("a", each) for each in new)])
+    told = words(ask(cluster, "b"))
+    assert f"{count} can be tried" in told
+    assert "(a-0, a-1) are terminating and do not count" in told
+
+
+def restarting(policy="gpu", size=2, per_rack=None, of_group=None, **settings):
+    """The Pods of `old` are terminating, and their replacements exist. There are four nodes."""
+    cluster = GpuCluster(*nodes(4, per_rack=per_rack), policy=policy, **settings)
+    cluster.submit(job("old", 8, size, of_group=of_group, **SLOW))
+    terminate(cluster, *(f"old-{number}" for number in range(size)))
+    return cluster.submit([member("old", size + number) for number in range(size)]).run(30)
+
+
+@both_policies
+def test_gang_that_starts_once_its_old_pods_are_gone_is_only_told_to_wait(ask, policy):
+    told = ask(restarting(policy, 3), "old")
+    assert [each.change for each in told.would_help] == ["wait until its own terminating Pods are gone"]
+
+
+def test_group_whose_node_is_missing_is_not_called_terminating(ask):
+    tree = [composite("top", 2), group("a", 1, parent="top"), group("b", 1, parent="top")]
+    cluster = GpuCluster(*nodes(2)).submit([*tree, member("a", 0), member("b", 0)])
+    cluster.delete("Node", "n0")
+    top = ask(cluster, "b").tree
+    assert (top.scheduled, top.lasting) == (2, 2)
+
+
+@pytest.mark.parametrize(
+    ("hold_after", "text"),
+    [("10s", "PodGroup default/old is still terminating on n"), ("1h", "2026-01-01T01:00:00Z")],
+)
+def test_gang_with_terminating_members_is_told_of_its_reservation(ask, hold_after, text):
+    assert text in words(ask(restarting(size=3, holdAfter=hold_after, holdFactor=0), "old"), 2)
+
+
+@both_policies
+def test_members_that_tie_a_gang_to_its_rack_are_called_terminating(ask, policy):
+    told = words(ask(restarting(policy, per_rack=2, of_group=ONE_RACK), "old"), 2)
+    assert "its terminating members tie it to rack r0 until they are gone" in told
+    assert "already run" not in told
+
+
+def test_deleted_node_of_a_member_is_not_said_to_lack_the_rack_label(ask):
+    cluster = GpuCluster(*nodes(4, per_rack=2)).submit(job("old", 8, 2, of_group=ONE_RACK))
+    cluster.delete("Node", "n0")
+    told = ask(cluster.submit([member("old", 2)]), "old")
+    assert "a member is bound to n0, which has been deleted" in told.headline

@@ -41,9 +41,5 @@ def _gang_of(state: State, group: str) -> Group | None:
 
 
 def _has_confirmed_minimum(state: State, root: Group) -> bool:
-    def count_confirmed(leaf: str) -> int:
-        placed = (state.pods[key] for key in state.members_of(leaf).bound)
-        return sum(pod.assumed is None and pod.deletion is None for pod in placed)
-
     # The first test reads no Pods, and this runs after every event.
-    return state.has_minimum(root) and state.forest.tree(root).has_minimum(count_confirmed)
+    return state.has_minimum(root) and state.forest.tree(root).has_minimum(state.member_counts().staying)

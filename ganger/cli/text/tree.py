@@ -46,7 +46,7 @@ def _subtree_rows(group: FoldedGroup, asked: str) -> Iterator[list[Cell]]:
         (name, LABEL) if node.group == asked else name,
         needed_members_text(node),
         str(node.created),
-        str(node.scheduled),
+        str(node.lasting),
         "" if node.placeable is None else str(node.placeable),
         domain + node.reason,
     ]

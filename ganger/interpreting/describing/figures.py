@@ -246,8 +246,15 @@ class TreeNode(ExplanationPart, frozen=True, kw_only=True):
     """How many of its Pods have scheduling gates. Left out unless the group is gated, and has such Pods."""
     skipped: bool | UnsetType = UNSET
     """True if the last attempt refused a group above before it tried this group. Otherwise left out."""
+    terminating: int | UnsetType = UNSET
+    """How many of the `scheduled` members are terminating. Left out if 0."""
     children: "tuple[TreeNode, ...]" = ()
     """The groups directly below this group."""
+
+    @property
+    def lasting(self) -> int:
+        """The `scheduled` members that are not terminating."""
+        return self.scheduled - (self.terminating or 0)
 
 
 class CauseKind(enum.StrEnum):

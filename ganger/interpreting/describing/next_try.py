@@ -306,3 +306,7 @@ def describe_uncounted_pods(state: State, group: Group) -> Iterator[str]:
     if leaving:
         verb = by_count(len(leaving), "is", "are")
         yield f"{format_pod_names(leaving)} {verb} being deleted and cannot be scheduled"
+    terminating = [pod for key in members.bound if (pod := state.pods[key]).deletion is not None]
+    if terminating and state.policy is not None:
+        verbs = by_count(len(terminating), "is", "are"), by_count(len(terminating), "does", "do")
+        yield f"{format_pod_names(terminating)} {verbs[0]} terminating and {verbs[1]} not count"

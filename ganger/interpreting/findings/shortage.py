@@ -147,6 +147,7 @@ class Topology(NamedTuple):
     passed_over: tuple[str, ...] = ()
     replicas: Replicas | None = None
     unlabelled: tuple[str, ...] = ()
+    is_pinned_by_terminating_pods: bool = False
 
 
 class Choice(NamedTuple):

@@ -381,13 +381,20 @@ def _describe_replicas(shortage: NodeShortage, topology: Topology, replicas: Rep
     return f"it needs capacity for {needed} groups, each within one {topology.noun}, and {fit}"
 
 
+def describe_pinned_domain(domain: str, *, is_terminating: bool) -> str:
+    """Say that the members on nodes leave a group no choice of its domain."""
+    if is_terminating:
+        return f"its terminating members tie it to {domain} until they are gone"
+    return f"members already run in {domain}, so the others must run there, too"
+
+
 def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Phrase]:
     domain = f"{topology.noun} {topology.domain}"
     innermost = shortage.topology[-1]
     if innermost.is_pinned and topology is not innermost:
         return
     if topology.is_pinned:
-        yield (f"members already run in {domain}, so the others must run there, too",)
+        yield (describe_pinned_domain(domain, is_terminating=topology.is_pinned_by_terminating_pods),)
     elif topology is not innermost:
         who = topology.group.group or topology.group.name or "it"
         yield (who, f" must be in one {topology.noun}, and the best one is {topology.domain}")

@@ -47,9 +47,11 @@ class FoldedGroup(NamedTuple):
             parts.append(f"{node.ready} with a quorum")
         if self.blocks and node.gated is not UNSET:
             parts.append(f"{node.gated} with scheduling gates")
-        if node.scheduled:
-            parts.append(f"{node.scheduled} {'on nodes' if node.ready is UNSET else 'started'}")
-        only_started_fit = node.ready is not UNSET and 0 < node.scheduled == node.placeable
+        if node.lasting:
+            parts.append(f"{node.lasting} {'on nodes' if node.ready is UNSET else 'started'}")
+        if node.terminating:
+            parts.append(f"{node.terminating} terminating")
+        only_started_fit = node.ready is not UNSET and 0 < node.lasting == node.placeable
         if node.placeable is not None and (node.placeable or _has_quorum(node)) and not only_started_fit:
             fit = f"{node.placeable} {by_count(node.placeable, 'fits', 'fit')}"
             parts.append("not tried" if node.skipped is True else fit)
@@ -122,9 +124,9 @@ def _has_quorum(node: TreeNode) -> bool:
 
 
 def _fits(node: TreeNode) -> bool:
-    return node.placeable is None or node.scheduled + node.placeable >= node.min_count
+    return node.placeable is None or node.lasting + node.placeable >= node.min_count
 
 
 def _shape_of(node: TreeNode) -> Hashable:
-    counts = node.min_count, node.created, node.scheduled, node.ready, node.placeable
+    counts = node.min_count, node.created, node.scheduled, node.terminating, node.ready, node.placeable
     return node.group.partition("/")[0], node.policy, counts, node.reason, *map(_shape_of, node.children)

@@ -2,9 +2,11 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.kube.phrase import Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.objects import POD_GROUP
+from ganger.domain.objects import POD_GROUP, Group
+from ganger.domain.scheduling.gpu.release import short_gangs_with_release_time
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Stage
 from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case
@@ -40,12 +42,23 @@ class GangBelowMinimumCheck(Check):
             code=self.codes[0],
             status=Effect.WAITS,
             summary=(f"its gang has only {bound} on nodes, and needs {needs}",),
-            clauses=(("the scheduler retries it before other gangs of the same priority",),),
+            clauses=(
+                ("the scheduler retries it before other gangs of the same priority",),
+                *_release_clauses(case, root),
+            ),
             remedies=untested_remedy(
                 Fix.DELETE_MEMBERS, "to free the nodes meanwhile, suspend or delete the job"
             ),
             results_from=("binding.failed",),
         )
+
+
+def _release_clauses(case: Case, root: Group) -> Iterator[Phrase]:
+    policy = case.state.policy
+    for gang, at in short_gangs_with_release_time(case.state, policy) if policy else ():
+        if gang.subject == root.subject and at <= LATEST:
+            whom = "a job of the same or a higher priority"
+            yield (f"from {rfc3339(at)}, ganger may evict its Pods for {whom}",)
 
 
 def _missing_members_finding(case: Case, short: Shortfall) -> Finding:

@@ -164,10 +164,9 @@ def _blocking_job_clauses(case: Case, left: Mapping[str, list[Pod]]) -> Iterator
     """Yield clauses naming the jobs still on the reserved nodes, and their last deadline if all have one."""
     pods = [pod for on_node in left.values() for pod in on_node]
     if jobs := jobs_owning_pods(case, pods):
-        yield (
-            RefList(tuple(jobs)),
-            f" {by_count(len(jobs), 'is', 'are')} still running on {first_few(compress_names(sorted(left)))}",
-        )
+        doing = "terminating" if all(pod.deletion is not None for pod in pods) else "running"
+        where = first_few(compress_names(sorted(left)))
+        yield RefList(tuple(jobs)), f" {by_count(len(jobs), 'is', 'are')} still {doing} on {where}"
     if (end := latest_deadline(case.state, pods, case.now)) is not None:
         whose = by_count(len(jobs), "the deadline of that job is", "the last deadline of these jobs is")
         yield (f"{whose} {rfc3339(end)}",)
@@ -217,7 +216,7 @@ def _entity_to_reserve_nodes_for(case: Case) -> Entity | None:
     if case.placement is not None and (cause := case.placement.cause) is not None and cause.is_outright:
         return None
     root, pods = state.group_of(entity.name), list(state.pending_pods_of(entity))
-    if root is not None and state.has_minimum(root):
+    if root is not None and state.has_lasting_minimum(root):
         return None
     every = with_follower_placeholders(state, root, pods)
     needed = min(1 if root is None or root.kind != "PodGroup" else root.min_count, len(every))

@@ -54,6 +54,7 @@ class GroupDemand(NamedTuple):
     choice: Choice | None = None
     running: tuple[Pod, ...] = ()
     has_spare_pods: bool = False
+    is_pinned_by_terminating_pods: bool = False
 
     def walk(self) -> "Iterator[GroupDemand]":
         yield self
@@ -205,7 +206,14 @@ class _TreeReader:
         part = self._part_of(branch.group)
         if key is not None:
             demands = [each.without_constraint(key) for each in demands]  # groups below have no choice left
-        return [each._replace(part=part, topology_key=key, pinned_to=pinned_to) for each in demands]
+        pinning = self._state.bound_pods_below(branch.group.kind, branch.group.key) if pinned_to else []
+        is_terminating = {pod.deletion is not None for pod in pinning} == {True}
+        return [
+            each._replace(
+                part=part, topology_key=key, pinned_to=pinned_to, is_pinned_by_terminating_pods=is_terminating
+            )
+            for each in demands
+        ]
 
     def _demand_of_leaf(self, leaf: GroupToTry) -> GroupDemand:
         pods = with_follower_placeholders(self._state, leaf.group, [pod for pod, _ in leaf.members])

@@ -88,6 +88,7 @@ class GapFinder:
             return Gap(tuple(needs), nodes, size, (topology._replace(is_pinned=False),))
         topology = topology._replace(
             domain=best,
+            is_pinned_by_terminating_pods=demand.is_pinned_by_terminating_pods,
             passed_over=_domains_with_more_room(ranks, best),
             unlabelled=self._unlabelled_nodes(key, gaps[best], nodes),
         )
