@@ -5,7 +5,8 @@ import heapq
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
-from itertools import groupby, islice
+from functools import partial
+from itertools import chain, groupby, islice
 from typing import Final, TypeAlias
 
 from starlette.concurrency import run_in_threadpool
@@ -184,6 +185,39 @@ def read_filtered_events(
     else:
         about = _events_of_types(events, first, last, count, types)
     return list(islice((each for each, _ in groupby(about) if not types or each.type in types), count))
+
+
+def iterate_filtered_events(
+    events: EventLog,
+    after: int,
+    subjects: Sequence[str],
+    types: Sequence[str],
+    *,
+    until: int | None,
+    of_object: ObjectEvents | None,
+) -> Iterator[StoredEvent]:
+    """Return all that `read_filtered_events` finds up to the present head, read in short transactions.
+
+    The first page is read at once, so that its errors can decide the status of an answer.
+    """
+    last = events.head().position if until is None else until
+    count = PAGE if of_object is None else last + 1  # each call of `of_object` reads all that is left
+    read = partial(
+        read_filtered_events,
+        events,
+        count=count,
+        subjects=subjects,
+        types=types,
+        until=last,
+        of_object=of_object,
+    )
+
+    def pages_from(page: list[StoredEvent]) -> Iterator[list[StoredEvent]]:
+        while page:
+            yield page
+            page = read(page[-1].position)
+
+    return chain.from_iterable(pages_from(read(after)))
 
 
 def _is_about_any(event: StoredEvent, subjects: Sequence[str]) -> bool:

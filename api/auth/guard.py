@@ -28,6 +28,7 @@ from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules_by_r
 from ganger.api.auth.sign_in import is_ui_path, render_access_denied_page
 from ganger.api.auth.tokens import READ_METHODS, extract_token
 from ganger.api.errors import UnknownPath, WrongPath, error_response, wrong_method_error
+from ganger.api.line_streams import NDJSON
 from ganger.api.suggestions import with_suggestion
 from ganger.domain.errors import Forbidden, Refused
 
@@ -121,7 +122,7 @@ def _authenticate_request(authority: Authority, request: Request) -> UserAccess:
 # Ends a watch or a stream of events when its token has expired, or one of its rights is gone.
 #
 # The check stands before sending. So an idle stream costs nothing, and no data passes without a recent check.
-# The client sees a normal end. Its next request gets the reason.
+# The client of a watch sees a normal end, and its next request gets the reason. A `LineStream` is cut off.
 
 
 class _AccessEnded(Exception):
@@ -134,11 +135,14 @@ async def _stream_while_authorized(
     check: Callable[[], None],
     now_us: Callable[[], int],
 ) -> None:
-    """Stream a response, rechecking the user's rights every second; end it cleanly if they are lost."""
+    """Stream a response, rechecking the user's rights every second; end it if they are lost."""
     checked_at = now_us()
+    is_line_stream = False
 
     async def send_if_authorized(message: Message) -> None:
-        nonlocal checked_at
+        nonlocal checked_at, is_line_stream
+        if message["type"] == "http.response.start":
+            is_line_stream = MutableHeaders(scope=message).get("content-type") == NDJSON
         if message.get("more_body") and now_us() - checked_at >= RECHECK_US:
             try:
                 await run_in_threadpool(check)
@@ -150,4 +154,5 @@ async def _stream_while_authorized(
     try:
         await answer(send_if_authorized)
     except* _AccessEnded:
-        await send({"type": "http.response.body", "body": b""})
+        if not is_line_stream:
+            await send({"type": "http.response.body", "body": b""})

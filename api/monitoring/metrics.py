@@ -14,6 +14,7 @@ from prometheus_client import CollectorRegistry, Counter, Histogram, disable_cre
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
+from starlette.responses import Response
 
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
@@ -256,3 +257,11 @@ class DamageMetrics(Collector):
         for name, count in counts.items():
             unverified.add_metric([name], count)
         yield from (damaged, stopped, unverified)
+
+
+def metrics_reply(text: bytes) -> Response:
+    """Answer in version 0.0.4 of the text format, which every scraper accepts.
+
+    Version 1.0.0 only adds names in UTF-8, and no metric has such a name.
+    """
+    return Response(text, media_type="text/plain; version=0.0.4")

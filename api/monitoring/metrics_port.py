@@ -9,7 +9,7 @@ from threading import Thread
 from typing import Final
 
 import uvicorn
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, ProcessCollector, generate_latest
+from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
@@ -18,7 +18,7 @@ from starlette.routing import Route
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.idle_connections import limited_http_protocol
 from ganger.api.monitoring.job_metrics import JobMetrics
-from ganger.api.monitoring.metrics import DamageMetrics
+from ganger.api.monitoring.metrics import DamageMetrics, metrics_reply
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
 from ganger.record.progress import RecorderProgress, RecorderStats
@@ -56,7 +56,7 @@ def metrics_app(
                 return PlainTextResponse(str(error), 503)
         if jobs is not None:
             text += await jobs.prometheus_text(lambda _cluster, _namespace: names_namespaces)
-        return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
+        return metrics_reply(text)
 
     def readiness_problems(figures: RecorderStats, now_s: float) -> list[str]:
         if verifier is not None and (damage := verifier.describe_stopped_logs().get(cluster)):

@@ -1,19 +1,16 @@
 """The event log as the file of `ganger log export`."""
 
-import asyncio
-import logging
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator
 from copy import copy
-from typing import Annotated, Final
+from typing import Annotated
 
 from fastapi import APIRouter, Depends, Query, Request
 from fastapi.responses import Response, StreamingResponse
-from starlette.types import Message, Send
 
 from ganger.api.concurrency_limits import LimitedRoute, concurrency_limits_of
 from ganger.api.errors import bad_value_error
+from ganger.api.line_streams import NDJSON, LineStream
 from ganger.api.replies import add_warning_headers
-from ganger.api.routers.log import NDJSON
 from ganger.api.schemas import Head, openapi_responses
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import parse_optional_moment
@@ -24,15 +21,9 @@ from ganger.history.times.moments import MOMENT_FORMS
 from ganger.store.files.archive import head_and_export_lines
 from ganger.store.verify import verify_log_start
 
-CHUNK_BYTES: Final = 256 << 10
-"""About so much of the file is read and sent at a time."""
-STALLED_S: Final = 300
-"""Seconds after which a client that does not read loses its connection, and so its slot."""
-
 Since = Annotated[str | None, Query(description=f"begin with the state at {MOMENT_FORMS}")]
 Until = Annotated[str | None, Query(description=f"only events up to {MOMENT_FORMS}")]
 
-log = logging.getLogger("ganger.api")
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
 
@@ -74,29 +65,4 @@ def export(served: ExistingCluster, since: Since = None, until: Until = None) ->
     _, lines = head_and_export_lines(
         unindexed, beginning=build_start_with_older_events(cluster, begin), until=end
     )
-    reply = _StreamWithSendTimeout(
-        _join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"}
-    )
-    return add_warning_headers(reply, window_edge_warnings(cluster, since, until, begin, end))
-
-
-def _join_into_chunks(lines: Iterable[bytes]) -> Iterator[bytes]:
-    piece = bytearray()
-    for line in lines:
-        piece += line
-        if len(piece) >= CHUNK_BYTES:
-            yield bytes(piece)
-            piece.clear()
-    yield bytes(piece)
-
-
-class _StreamWithSendTimeout(StreamingResponse):
-    async def stream_response(self, send: Send) -> None:
-        async def send_with_timeout(message: Message) -> None:
-            async with asyncio.timeout(STALLED_S):
-                await send(message)
-
-        try:
-            await super().stream_response(send_with_timeout)
-        except TimeoutError:
-            log.warning("an export was cut off: its client has read nothing for %d seconds", STALLED_S)
+    return add_warning_headers(LineStream(lines), window_edge_warnings(cluster, since, until, begin, end))

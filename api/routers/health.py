@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from fastapi import APIRouter, Request
 from fastapi.responses import PlainTextResponse, Response
-from prometheus_client import CONTENT_TYPE_LATEST
 
 from ganger.api.access import access_policy_of, user_access_of
 from ganger.api.clusters import AllClusters, Clusters
 from ganger.api.errors import log
+from ganger.api.monitoring.metrics import metrics_reply
 from ganger.store.errors import StoreUpgraded
 from ganger.worker.pool import describe_worker
 
@@ -55,7 +55,7 @@ async def metrics(request: Request, clusters: AllClusters) -> Response:
     text += await clusters.metrics.jobs.prometheus_text(
         lambda name, place: access.can_access_cluster(name) and access.can_see_namespace(place)
     )
-    return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
+    return metrics_reply(text)
 
 
 def _ended_worker_errors(clusters: Clusters) -> list[str]:

@@ -1,7 +1,7 @@
 """The event log: its events as they are stored, its head, and following it."""
 
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 import msgspec
 from fastapi import APIRouter, Header, Query, Request
@@ -11,8 +11,10 @@ from pydantic import Field
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.reading import parse_resource_version
+from ganger.api.line_streams import NDJSON, LineStream
 from ganger.api.log_stream import (
     MEDIA_TYPE,
+    iterate_filtered_events,
     prepend_sse_comment,
     read_filtered_events,
     resolve_start_position,
@@ -28,9 +30,10 @@ from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.log_pages import LogPage
 from ganger.history.selection import parse_period, sorted_object_events
+from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
-NDJSON = "application/x-ndjson"
+PAGE_SIZE: Final = 100
 
 Accept = Annotated[
     str,
@@ -51,7 +54,9 @@ class LogQuery(SelectionQuery):
     )
     type: list[str] = Field([], description=TYPES_HELP)
     after: int = Field(0, ge=0, description="only events after this position")
-    limit: int = Field(100, ge=1, le=10_000, description="the maximum number of items")
+    limit: int | None = Field(
+        None, ge=1, le=10_000, description=f"the maximum number of items; default: {PAGE_SIZE}, in NDJSON all"
+    )
 
 
 class _LogRoute(LimitedRoute):
@@ -96,13 +101,27 @@ def log(
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
         frames = stream_sse_events(cluster.log, served.tail, after, subjects, query.type, of_object)
         return StreamingResponse(prepend_sse_comment(frames), media_type=MEDIA_TYPE, headers=headers)
+    if NDJSON in accept and query.limit is None:
+        events = iterate_filtered_events(
+            cluster.log, after, subjects, query.type, until=period.last, of_object=of_object
+        )
+        return LineStream(map(_ndjson_line, events))
+    limit = query.limit or PAGE_SIZE
     found = read_filtered_events(
-        cluster.log, after, query.limit + 1, subjects, query.type, until=period.last, of_object=of_object
+        cluster.log, after, limit + 1, subjects, query.type, until=period.last, of_object=of_object
     )
-    page = found[: query.limit]
-    if NDJSON in accept:
-        return Response(b"".join(encode_log_item(event) + b"\n" for event in page), media_type=NDJSON)
-    return raw_json_reply(encode_log_page(page, next=page[-1].position if len(found) > query.limit else None))
+    page = found[:limit]
+    following = page[-1].position if len(found) > limit else None
+    if NDJSON not in accept:
+        return raw_json_reply(encode_log_page(page, next=following))
+    reply = Response(b"".join(map(_ndjson_line, page)), media_type=NDJSON)
+    if following is not None:
+        reply.headers["Link"] = f'<?{request.url.include_query_params(after=following).query}>; rel="next"'
+    return reply
+
+
+def _ndjson_line(event: StoredEvent) -> bytes:
+    return encode_log_item(event) + b"\n"
 
 
 def _start_position(cluster: Cluster, after: int, last_event_id: str | None) -> int:

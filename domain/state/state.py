@@ -122,7 +122,7 @@ class State:
         self.claims = ClaimIndex(VolumeObjects(), DeviceObjects())
         self.gpu_claims = GpuClaims()
         self.gpu_resources: tuple[str, ...] = ()
-        """The further resources and DeviceClasses that answers count as GPUs: a policy's, or a recorder's."""
+        """The further resources and DeviceClasses that answers count as GPUs: a policy's and a recorder's."""
         self.assumed: dict[str, None] = {}
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
         self.own_pods: set[str] | None = None
@@ -244,7 +244,8 @@ class State:
         self.config, self.gpu.policy = config, None if self.is_observe_only else config.gpu
         self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
         self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
-        self.gpu_resources = self.gpu_claims.named or (self.observed.gpu_resources if self.observed else ())
+        recorded = self.observed.gpu_resources if self.observed else ()
+        self.gpu_resources = tuple(dict.fromkeys((*self.gpu_claims.named, *recorded)))
         self.nodes.set_gpu_resources(self.gpu_claims.named)
         self._count_gpu_devices()
 

@@ -64,6 +64,18 @@ def role_change_events(state: State, role: SchedulerRole | None) -> Sequence[Pay
     return [] if changed == state.observed else [changed]
 
 
+def warn_of_dropped_flags(state: State, role: SchedulerRole) -> None:
+    """Name the flags that the log's last scheduler had, and `role` lacks. They are never inherited."""
+    before = state.observed
+    assert before is not None, "a recorder has begun the log"
+    for flag, was_given, is_given in (
+        ("--preempt-others", before.evicts_others, role.evicts_others),
+        ("--single-zone-node-groups", before.single_zone_node_groups, role.single_zone_node_groups),
+    ):
+        if was_given and not is_given:
+            log.warning("the last scheduler of this log ran with %s, and this one runs without it", flag)
+
+
 def require_no_scheduler(cluster: Cluster) -> None:
     """Raise Forbidden if a live scheduler writes this log. Releases the lease of a dead one."""
     store, stream, observed = cluster.log.store, cluster.log.stream, cluster.state.observed

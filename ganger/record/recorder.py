@@ -55,7 +55,12 @@ from ganger.record.autoscaler_follower import AutoscalerFollower
 from ganger.record.change_sorter import TICK_S, ChangeSorter
 from ganger.record.clock_check import ClockCheck
 from ganger.record.gaps import MIN_GAP_US, SETTLE_US, GapTracker
-from ganger.record.handover import SchedulerHook, require_no_scheduler, role_change_events
+from ganger.record.handover import (
+    SchedulerHook,
+    require_no_scheduler,
+    role_change_events,
+    warn_of_dropped_flags,
+)
 from ganger.record.obstacles import CATCHING_UP, Obstacle, obstacle_from_error
 from ganger.record.progress import RecorderProgress
 from ganger.record.reflector import describe_missing_rbac_rule
@@ -109,7 +114,7 @@ class Recorder:
     raises ClockWrong, so that another replica can take over.
 
     Raises ClusterError if Pods cannot be listed, and another GangerError if the log belongs to another
-    cluster or other namespaces.
+    cluster or other namespaces. Without `declarations` or `gpu_resources`, those of the log stay.
     """
 
     def __init__(
@@ -123,7 +128,7 @@ class Recorder:
         read_scope: ReadScope = FULL_SCOPE,
         keep: Keep = "scheduling",
         declarations: Sequence[JobKind] | None = None,
-        gpu_resources: tuple[str, ...] = (),
+        gpu_resources: tuple[str, ...] | None = None,
         hook: SchedulerHook | None = None,
         progress: RecorderProgress | None = None,
         clock_check: ClockCheck | None = None,
@@ -190,20 +195,21 @@ class Recorder:
 
     def run(self, discover_every_s: float = DISCOVER_EVERY_S) -> None:
         """Record until `stop` is called. Raises ClusterReplaced, and permanent errors of the store."""
+        if self._hook is not None:
+            warn_of_dropped_flags(self._cluster.state, self._hook.role)
         if facts := role_change_events(self._cluster.state, None if self._hook is None else self._hook.role):
             self._facts += facts
             self._versions = dict.fromkeys(self._awaited, "")  # or a successor would not list them
             self._commit_buffered_changes()
         observed = self._cluster.state.observed
-        if observed is not None and observed.gpu_resources != self._gpu_resources:
-            unless = (
-                "you give --gpu-resource at each start"
-                if self._hook is None
-                else "the scheduler's policy gpu has it in gpuResources"
-            )
+        if (
+            observed is not None
+            and self._gpu_resources is not None
+            and observed.gpu_resources != self._gpu_resources
+        ):
             for name in observed.gpu_resources:
                 if name not in self._gpu_resources:
-                    log.warning("%s no longer counts as a GPU, unless %s", name, unless)
+                    log.warning("%s no longer counts as a GPU, since --gpu-resource does not name it", name)
             self.commit_events([replace(observed, gpu_resources=self._gpu_resources)])
         self._reflectors.start(self._collections, discover_every_s)
         try:

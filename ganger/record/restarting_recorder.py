@@ -12,6 +12,7 @@ from threading import Event as Flag
 from ganger.domain.errors import GangerError
 from ganger.domain.events import Keep
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
+from ganger.interpreting.workloads.user_job_kinds import logged_job_kinds
 from ganger.record.progress import RecorderProgress
 from ganger.record.recorder import OUTAGES, RETRY_S, Recorder
 from ganger.sources.api_server.client import ApiClient
@@ -43,11 +44,16 @@ class RestartingRecorder:
         namespaces: Sequence[str] = (),
         keep: Keep = "scheduling",
         declarations: Sequence[JobKind] | None = None,
-        gpu_resources: tuple[str, ...] = (),
+        gpu_resources: tuple[str, ...] | None = None,
     ) -> None:
         self.progress = RecorderProgress()
         self._cluster = cluster
         self._client = client
+        # What the log has now is read only once, since the store may lose it.
+        if declarations is None:
+            declarations = logged_job_kinds(cluster.state)
+        if gpu_resources is None and cluster.state.observed is not None:
+            gpu_resources = cluster.state.observed.gpu_resources
         self._new = partial(
             Recorder,
             cluster,

@@ -214,7 +214,8 @@ class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What a replay found."""
 
     same: bool
-    """Whether every repeated decision and every compared snapshot is the same as in the log."""
+    """Whether every repeated decision and every compared snapshot is the same as in the log. It is false if
+    the log has decisions, and none could be repeated."""
     events: int
     """How many events were replayed."""
     begins_after: int = 0
@@ -222,7 +223,7 @@ class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     head_hash: str
     """The hash of the last event that was checked."""
     attempts: int
-    """How many scheduling attempts were repeated. With 0, `same` says nothing about decisions."""
+    """How many scheduling attempts were repeated."""
     elsewhere: int = 0
     """How many attempts were made by other rules, and are repeated only with `--against-current`."""
     versions: tuple[str, ...] = ()
@@ -235,6 +236,11 @@ class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The snapshots that differ."""
     divergence: Divergence | None = None
     """The first difference from the log, or None."""
+
+    @property
+    def differs(self) -> bool:
+        """Whether a difference was found. Without one, a result that is not `same` has compared nothing."""
+        return self.divergence is not None or bool(self.bad_snapshots)
 
 
 def replay(
@@ -327,8 +333,9 @@ class Replay:
         self.divergence = divergence
 
     def result(self) -> ReplayResult:
+        has_skipped_all = not self._attempts and bool(self._elsewhere or self._unseen)
         return ReplayResult(
-            same=self.divergence is None and not self._bad,
+            same=self.divergence is None and not self._bad and not has_skipped_all,
             events=self._events,
             attempts=self._attempts,
             elsewhere=sum(self._elsewhere.values()),

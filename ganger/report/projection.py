@@ -132,11 +132,15 @@ def build_projection(
     )
     notes += gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
     gaps = [each.gap for each in gaps_between(log, begin if since is None else since, end - SECOND)]
+    if lost_pods := any(map(has_lost_pods, gaps)):
+        notes.append(
+            "GPU-hours are estimates: a Pod that vanished in a gap counts until the end of that gap."
+        )
     return Projection(
         *(begin, end, jobs, capacity, tuple(notes)),
         knows_free_gpus=not (lacks_pods or lacks_nodes),
         is_snapshot=is_list,
-        has_lost_pods=any(map(has_lost_pods, gaps)),
+        has_lost_pods=lost_pods,
         has_skipped_damage=bool(skipped_events()),
     )
 

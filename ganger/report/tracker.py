@@ -38,7 +38,7 @@ from ganger.report.tracked_pods import TrackedPods
 from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 16
+FORMAT: Final = 17
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -54,6 +54,7 @@ class _Checkpoint(msgspec.Struct):
     closed: list[JobRow] = []
     begins: int = 0
     """The time from which the log has all events of Pods."""
+    pod_gap: ev.NotWatched | None = None
     node_troubles: dict[str, NodeTrouble] = {}
     strays: list[SubjectSign] = []
     """The signs about unknown objects, since the time `strays_since`."""
@@ -90,6 +91,7 @@ class JobTracker:
         self._kept = kept = _Checkpoint() if saved is None else msgspec.json.decode(saved, type=_Checkpoint)
         self.follower = PodFollower(state.observed, kept.node_troubles)
         self.follower.move_to(state.at)
+        self.follower.pod_gap = kept.pod_gap
         self._filing = JobIndex(state, kept.open, self.follower)
         self._nodes = TrackedNodes(state, kept.nodes)
         self._pods = TrackedPods(state, self._filing, self._nodes, self.follower)
@@ -329,6 +331,8 @@ class JobTracker:
         self._filing.remove_deleted_part(f"{kind}/{key}", self.follower.seen.at)
 
     def _note_gap(self, gap: ev.NotWatched) -> None:
+        if POD.plural in gap.kinds:
+            self._kept.pod_gap = self.follower.pod_gap = gap
         if has_lost_pods(gap):
             self._kept.begins = max(self._kept.begins, gap.until or self.follower.seen.at)
 

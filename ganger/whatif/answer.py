@@ -118,19 +118,23 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """True if the deadline stopped the test of the next runs. Otherwise it is left out."""
     assumed: tuple[str, ...] | UnsetType = UNSET
     """Sentences about how the simulation may differ from the cluster. Left out if there are none."""
+    cannot_tell: str | UnsetType = UNSET
+    """Why the simulation does not show which jobs the change affects. Left out if it does."""
 
     @property
     def same(self) -> bool:
-        """Return True if the change affects no job, group or Pod."""
+        """Return True if the change is known to affect no job, group or Pod."""
         is_affected = self.differences or self.taint_evictions or self.submitted or self.admissions
-        if self.drain is not None and self.drain.unfinished:
+        if self.cannot_tell or (self.drain is not None and self.drain.unfinished):
             return False
         return not (is_affected or any(gang.affected for gang in self.held))
 
 
 def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
-    """Return `result` with "cannot tell" for starts that depend on unread Pods or a cut-short run."""
+    """Return `result` with "cannot tell" for starts that depend on unread Pods or an unsound run."""
     jobs = (job if result.complete else job.with_deadline_exceeded() for job in result.submitted)
+    if result.cannot_tell is not UNSET:
+        jobs = (replace(job, starts=None, not_judged=result.cannot_tell) for job in jobs)
     rules = {each.entity: each.rule for each in result.not_judged if each.rule is not UNSET}
     jobs = (_with_broken_rule(job, rules) for job in jobs)
     unread = "it fits, but no Pods of other namespaces were read, so the free capacity is not known"

@@ -26,7 +26,7 @@ from ganger.history.times.present import present_time
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
 from ganger.interpreting.describing.figures import LogMoment
 from ganger.interpreting.findings.repeats import mark_repeats
-from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
+from ganger.interpreting.workloads.read_scope import describe_plugins_on_pseudonyms, lacks_other_namespaces
 from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.log import EventLog
@@ -191,6 +191,7 @@ def whatif(
         not_watched=(without.state.observed is not None and describe_gaps_at(parent, start)) or UNSET,
         dry_run=UNSET if without.state.observed is None else dry_run,
         assumed=tuple(assumed) or UNSET,
+        cannot_tell=describe_plugins_on_pseudonyms(without.state, changed.state.config) or UNSET,
     )
     jobs = with_warnings_and_doubts(
         [

@@ -6,6 +6,7 @@ can grow: the window of the compression, the size of the content, and the length
 
 import gzip
 import io
+import re
 import shlex
 import zlib
 from collections.abc import Callable, Iterator
@@ -43,7 +44,11 @@ MAX_FILE_BYTES: Final = 256 << 20
 
 _MAX_LEADING_BLANK_LINES: Final = 100
 _BUFFER: Final = 128 << 10
-_ZSTD: Final = b"\x28\xb5\x2f\xfd"
+_ZSTD: Final = re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18")
+"""The beginning of a frame with content, or of a skippable one (RFC 8878, 3.1)."""
+_ZSTD_STEP_BYTES: Final = 512
+"""So much is decompressed at once. A block of 4 bytes can give 128 KiB, so that is at most 16 MiB."""
+_MAGIC_BYTES: Final = 4
 _GZIP: Final = b"\x1f\x8b"
 
 
@@ -107,10 +112,10 @@ def open_decompressed(
     `growth` is how many times larger than the file its content may be; None: no limit, for trusted files.
     """
     buffered = file if isinstance(file, io.BufferedReader) else io.BufferedReader(cast(io.RawIOBase, file))
-    begin = buffered.peek(len(_ZSTD))
-    if not begin.startswith((_ZSTD, _GZIP)):
-        return buffered
+    begin = buffered.peek(_MAGIC_BYTES)
     is_gzip = begin.startswith(_GZIP)
+    if not (is_gzip or _ZSTD.match(begin)):
+        return buffered
     reader = _gzip_reader if is_gzip else _zstd_reader
     when_large = MAX_DUMP_EXPANSION if is_dump and is_gzip else growth
     return io.BufferedReader(_DecompressingReader(buffered, reader, growth, when_large), _BUFFER)
@@ -126,7 +131,7 @@ def as_utf8_stream(file: BinaryIO) -> BinaryIO:
         file.seek(-len(beginning), io.SEEK_CUR)
         if converter_to_utf8(beginning) is None:
             return file
-    return io.BufferedReader(_Utf8Reader(file), _BUFFER)
+    return io.BufferedReader(_PieceReader(file, _utf8_chunks(file)), _BUFFER)
 
 
 def read_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]:
@@ -164,8 +169,22 @@ class _Readable(Protocol):
 
 
 def _zstd_reader(file: BinaryIO) -> _Readable:
+    return _PieceReader(file, _zstd_pieces(file))
+
+
+def _zstd_pieces(file: BinaryIO) -> Iterator[bytes]:
+    """Yield the content of all frames. Raises EOFError if the last is cut, which `stream_reader` does not."""
     decompressor = zstandard.ZstdDecompressor(max_window_size=MAX_WINDOW_BYTES)
-    return decompressor.stream_reader(file, read_across_frames=True, closefd=False)
+    frame = decompressor.decompressobj()
+    for step in iter(partial(file.read, _ZSTD_STEP_BYTES), b""):
+        rest = step
+        while rest:
+            if frame.eof:
+                frame = decompressor.decompressobj()
+            yield frame.decompress(rest)
+            rest = frame.unused_data
+    if not frame.eof:
+        raise EOFError
 
 
 def _gzip_reader(file: BinaryIO) -> _Readable:
@@ -194,7 +213,9 @@ class _DecompressingReader(io.RawIOBase):
     def readinto(self, buffer: bytearray | memoryview) -> int:  # type: ignore[override]
         try:
             count = self._reader.readinto(buffer)
-        except (zstandard.ZstdError, zlib.error, gzip.BadGzipFile, EOFError) as error:
+        except EOFError as error:
+            raise self._decompression_error("the file is cut off: get it again") from error
+        except (zstandard.ZstdError, zlib.error, gzip.BadGzipFile) as error:
             limit = f" (its window is over {MAX_WINDOW_BYTES >> 20} MiB)" if "memory" in str(error) else ""
             raise self._decompression_error(f"{error}{limit}") from error
         self._bytes += count
@@ -208,17 +229,19 @@ class _DecompressingReader(io.RawIOBase):
         return count
 
     def close(self) -> None:
-        self._source.file.close()
+        self._source.close()
         super().close()
 
     def _decompression_error(self, why: str) -> BadArchive:
         return BadArchive(f"cannot be decompressed: {why}", line=self._lines + 1)
 
 
-class _Utf8Reader(io.RawIOBase):
-    def __init__(self, file: BinaryIO) -> None:
+class _PieceReader(io.RawIOBase):
+    """Reads `pieces`, which are made from `file`. Closing it closes `file`."""
+
+    def __init__(self, file: BinaryIO, pieces: Iterator[bytes]) -> None:
         self._file = file
-        self._pieces = _utf8_chunks(file)
+        self._pieces = pieces
         self._ready = memoryview(b"")
 
     def readable(self) -> bool:
@@ -257,3 +280,6 @@ class _CountingReader:
         found = self.file.read(size)
         self.bytes += len(found)
         return found
+
+    def close(self) -> None:
+        self.file.close()

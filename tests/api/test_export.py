@@ -6,8 +6,8 @@ import io
 import pytest
 from starlette.types import Message
 
+from ganger.api import line_streams
 from ganger.api.concurrency_limits import ConcurrencyLimit
-from ganger.api.routers import export
 from ganger.store.files.archive import export_log
 from support.objects.build import pod
 from support.running.api_world import GANGER_V1, PODS, Api
@@ -26,7 +26,7 @@ def test_export_streams_in_chunks_and_concurrent_exports_get_429(
     api_on_both: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     api = api_on_both
-    monkeypatch.setattr(export, "CHUNK_BYTES", 1)
+    monkeypatch.setattr(line_streams, "CHUNK_BYTES", 1)
     api.post(PODS, pod("a"), pod("b"), pod("c"))
     export_log(api.served.cluster.log, expected := io.BytesIO())
     api.app.state.slots.exports = ConcurrencyLimit(made=1, waiting=0)
@@ -72,7 +72,7 @@ def test_disconnected_or_stalled_client_frees_its_export_slot(
 
     with monkeypatch.context() as patch:
         if client == "stops reading":
-            patch.setattr(export, "STALLED_S", 0)
+            patch.setattr(line_streams, "STALLED_S", 0)
         asyncio.run(ask())
     assert api.client.get(EXPORT).status_code == 200
 

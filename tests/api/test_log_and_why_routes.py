@@ -77,6 +77,25 @@ def test_hash_chain_can_be_verified_from_the_ndjson_log_response(rejected: Api) 
     assert (head["position"], head["hash"]) == (len(lines), before.hex())
 
 
+@pytest.mark.parametrize("query", ["", "type=PodAdded&after=7", "until=120", "object=pod/default/p3"])
+def test_ndjson_log_is_whole_or_links_to_its_rest(
+    api: Api, monkeypatch: pytest.MonkeyPatch, query: str
+) -> None:
+    monkeypatch.setattr("ganger.api.log_stream.PAGE", 7)
+    for number in range(130):
+        api.served.cluster.apply([pod(f"p{number}")])
+    expected = api.get(f"{GANGER_V1}/log?limit=1000&{query}")["items"]
+    ndjson = {"Accept": "application/x-ndjson"}
+    whole = api.client.get(f"{GANGER_V1}/log?{query}", headers=ndjson)
+    assert list(map(json.loads, whole.text.splitlines())) == expected != []
+    found, link = [], {"url": f"?limit=50&{query}"}
+    while link:
+        page = api.client.get(f"{GANGER_V1}/log{link['url']}", headers=ndjson)
+        found += map(json.loads, page.text.splitlines())
+        link = page.links.get("next")
+    assert found == expected
+
+
 def test_paginating_the_log_returns_every_event_once(rejected: Api) -> None:
     whole = rejected.get(f"{GANGER_V1}/log")["items"]
     found, after = [], 0

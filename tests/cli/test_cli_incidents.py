@@ -169,6 +169,19 @@ def test_redacting_a_log_window_or_fork_fails_with_instructions(
     )
 
 
+def test_replay_that_skips_every_decision_does_not_pass(
+    two_gangs: MemoryCluster, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        "ganger.replay.replay.is_replayed_by_default", lambda _: False
+    )  # as of a later release
+    skipped = ganger("replay", "-o", "json")
+    assert (skipped.code, json.loads(skipped.out)["same"]) == (2, False)
+    assert ganger("replay", "--steps").code == 2
+    assert "There is no scheduling decision" in ganger.out("replay", "--until", "1")
+    assert "skipped" not in ganger.out("replay", "--against-current")
+
+
 def test_replay_json_reports_event_count_and_no_divergence(two_gangs: MemoryCluster, ganger: Ganger) -> None:
     told = json.loads(ganger.out("replay", "-o", "json"))
     assert (told["same"], told["events"], told["divergence"]) == (True, int(two_gangs.position), None)

@@ -89,6 +89,8 @@ def test_named_gpu_resources_count_until_a_recorder_starts_without_them(recorder
     assert gpus("--store", "shared.db") == (8, 6, 4)
 
     record()
+    assert gpus() == (8, 6, 4)
+    record("--gpu-resource", "")
     assert f"{card} no longer counts as a GPU" in recorder.notes()
     assert gpus() == (0, 0, 0)
 

@@ -94,9 +94,15 @@ def complete(manifest, seconds):
 
 
 def rows_of_changes(*changes):
-    """The rows of a record. A change is a time, a manifest, and "gone" if that is deleted."""
+    """The rows of a record. A change is a time, a manifest, and "gone" if that is deleted.
+
+    A payload can take the place of the manifest.
+    """
     events, pods = [ev.Event(1, BEGIN, ev.ClusterObserved(source="watch"))], set()
     for seconds, manifest, *gone in changes:
+        if not isinstance(manifest, dict):
+            events.append(ev.Event(len(events) + 1, BEGIN + seconds * SECOND, manifest))
+            continue
         key, uid, body = (
             f"team/{manifest['metadata']['name']}",
             manifest["metadata"]["uid"],
@@ -277,6 +283,33 @@ def test_pod_that_ends_in_record_gap_counts_gpus_only_until_job_completion(pod_s
     late = sorted([*ends, (job_seen, complete(train, 60))], key=lambda change: change[0])
     (row,) = rows_of_changes((0, train), *runs, *late)
     assert (steps(row), gpu_seconds(row.allocated)) == ((0, 0, 10, 10, 60), 4 * 50)
+
+
+@pytest.mark.parametrize(
+    ("gap", "marked", "gone", "held_until"),
+    [
+        pytest.param((50, 900), 900, 900, 130, id="deleted in the gap"),
+        pytest.param((110, 900), 100, 901, 130, id="terminating when the gap began"),
+        pytest.param((200, 900), 100, 900, 200, id="past its deadline when the gap began"),
+        pytest.param((50, 120), 120, 120, 120, id="gone before its deadline"),
+        pytest.param((50, 900), 900, 2000, 2000, id="still there after the gap"),
+        pytest.param((20, 30), 100, 900, 900, id="stuck while it was watched"),
+    ],
+)
+@pytest.mark.parametrize("last_phase", ["Running", "Failed"])
+def test_deleted_pod_counts_until_its_deadline_or_while_it_was_seen(
+    gap, marked, gone, held_until, last_phase
+):
+    train = batch_job(template=TEMPLATE)
+    running, terminating = pod("a", train, 10, 10), pod("a", train, 10, 10)
+    terminating["metadata"] |= {"deletionTimestamp": time(130), "deletionGracePeriodSeconds": 30}
+    last = terminating | {"status": terminating["status"] | {"phase": last_phase}}
+    began = ev.NotWatched(cause="stopped", kinds=("pods",), since=BEGIN + gap[0] * SECOND)
+    ended = msgspec.structs.replace(began, until=BEGIN + gap[1] * SECOND)
+    changes = [(0, train), (10, running), (gap[0], began), (gap[1] + 1, ended), (marked, terminating)]
+    changes += [(gone, last), (gone, last, "gone")]
+    (row,) = rows_of_changes(*sorted(changes, key=lambda change: change[0]))
+    assert gpu_seconds(row.allocated) == 2 * (held_until - 10)
 
 
 def test_listed_cron_job_counts_no_gpu_time_between_its_runs(tmp_path):

@@ -20,6 +20,7 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S
 from support.api_servers.binding_api_server import BindingApiServer
 from support.commands.cli_world import Ganger
+from support.commands.record_process import RecordProcess
 from support.objects.build import pod
 from support.running.replicas import World
 from support.stores.leasing import current_lease
@@ -51,12 +52,13 @@ def test_scheduler_continues_a_recorders_log_and_binds_only_its_own_pods(world, 
     assert world.server.lease["spec"]["holderIdentity"] == ""
 
 
-def test_scheduler_warns_that_it_drops_the_gpu_resources_of_the_recorder(world, sqlite_path, caplog):
+def test_scheduler_keeps_the_gpu_resources_of_the_recorder(world, sqlite_path):
     with world.running(sqlite_path, schedules=False, gpu_resources=("nvidia.com/h100",)) as recorder:
         recorder.until(lambda state: state.gpu_resources)
     with world.running(sqlite_path) as replica:
-        replica.until(lambda state: not state.gpu_resources)
-    assert "nvidia.com/h100 no longer counts as a GPU, unless the scheduler's policy" in caplog.text
+        world.add_gang("a")
+        replica.until(lambda state: state.schedules and state.pods)
+        replica.until(lambda state: state.gpu_resources == ("nvidia.com/h100",))
 
 
 @pytest.mark.slow
@@ -211,6 +213,20 @@ def test_schedule_with_bad_flags_rights_or_store_prints_one_line_error(
     )
     assert told in error
     assert len(error.splitlines()) == 1
+
+
+@pytest.mark.slow
+def test_restarted_scheduler_keeps_its_name_and_names_the_flags_that_it_lacks(world, sqlite_path, tmp_path):
+    (folder := tmp_path / "process").mkdir()
+    scheduler = RecordProcess(world.server.url, str(sqlite_path), folder, "schedule")
+    for gang, options in (("a", ["--name", "own", "--preempt-others"]), ("b", [])):
+        world.add_gang(gang, "own")
+        scheduler.start(*options)
+        try:
+            wait_for(lambda: all(world.server.nodes_of_pods().values()))
+        finally:
+            scheduler.stop()
+    assert "ran with --preempt-others, and this one runs without it" in scheduler.notes()
 
 
 GPU = SchedulerConfigured(gpu=GpuPolicy())

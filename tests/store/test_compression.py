@@ -2,7 +2,10 @@
 
 import gzip
 import io
+import random
+import struct
 from collections.abc import Callable
+from itertools import accumulate
 from pathlib import Path
 
 import pytest
@@ -73,3 +76,28 @@ def test_read_whole_rejects_a_file_over_the_size_limit() -> None:
     assert read_whole_file(io.BytesIO(b"1234"), "x", most=4) == b"1234"
     with pytest.raises(TooLarge, match=r"^x is larger than 2 MiB, the limit for such a file$"):
         read_whole_file(io.BytesIO(bytes((2 << 20) + 1)), "x", most=2 << 20)
+
+
+SKIPPABLE = struct.pack("<III", 0x184D2A5A, 4, 0)
+
+
+@pytest.mark.parametrize(
+    "parts",
+    [
+        [gzip.compress(b"a\n" * 99), gzip.compress(b"b\n")],
+        [packed(b"a\n" * 99).getvalue(), zstandard.ZstdCompressor(write_checksum=True).compress(b"b\n")],
+        [SKIPPABLE, packed(random.Random(1).randbytes(1500)).getvalue(), SKIPPABLE],
+    ],
+    ids=["gzip", "zstd", "pzstd"],
+)
+def test_file_that_is_cut_within_a_frame_is_refused(parts: list[bytes]) -> None:
+    whole, frame_ends = b"".join(parts), set(accumulate(map(len, parts)))
+    for size in set(range(4, len(whole))) - frame_ends:
+        with pytest.raises(BadArchive, match="cannot be decompressed"):
+            open_decompressed(io.BytesIO(whole[:size])).read()
+
+
+def test_skippable_frames_are_left_out_wherever_they_are() -> None:
+    content = random.Random(1).randbytes(300_000)
+    frames = (SKIPPABLE, packed(content).getvalue(), SKIPPABLE, packed(b"b").getvalue(), SKIPPABLE)
+    assert open_decompressed(io.BytesIO(b"".join(frames))).read() == content + b"b"

@@ -1,7 +1,7 @@
 """`ganger plan`."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from fractions import Fraction
@@ -202,6 +202,7 @@ def command(
         settings,
         since,
         until,
+        configs.values(),
         partial(_add_nodes_if_trace_has_none, node=node, nodes=nodes, goal=goal),
     )
     load = (as_it_was := drop_jobs_fitting_no_node(load)).with_speedup(speedup)
@@ -378,10 +379,15 @@ def _read_jobs_nodes_and_config(
     settings: Settings,
     since: str | None,
     until: str | None,
+    configs: "Iterable[SchedulerConfigured]",
     with_nodes: "Callable[[Load], Load]",
 ) -> "tuple[Load, SchedulerConfigured | None]":
-    """Return the jobs and nodes to simulate and, for a log, its scheduler configuration."""
+    """Return the jobs and nodes to simulate and, for a log, its scheduler configuration.
+
+    Raises CannotDo if one of `configs` cannot run on the log.
+    """
     from ganger.cli.source.backends import open_for_reading
+    from ganger.interpreting.workloads.read_scope import describe_plugins_on_pseudonyms
     from ganger.plan.file_load import read_load_from_file
     from ganger.plan.recorded_load import read_load_from_store, scheduler_config_of_store
     from ganger.store.errors import StoreMissing
@@ -408,6 +414,9 @@ def _read_jobs_nodes_and_config(
             raise CannotDo(f"there is no store to plan with: {ways}") from None
         if isinstance(cluster, ListedCluster):
             raise CannotDo("standard input must be a log: give a saved cluster as a file")
+        for config in configs:
+            if problem := describe_plugins_on_pseudonyms(cluster.state, config):
+                raise CannotDo(problem)
         first, last = (
             parse_moment_option(cluster, since, "--since", may_precede=True),
             parse_moment_option(cluster, until, "--until"),

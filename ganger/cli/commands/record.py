@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     "gpu_resources",
     metavar="NAME",
     multiple=True,
-    help="Also count this resource or DeviceClass as a GPU, such as nvidia.com/h100. Can be repeated. Give "
-    "it at every start.",
+    help="Also count this resource or DeviceClass as a GPU, such as nvidia.com/h100. Can be repeated. "
+    "Default: the names that the record has. An empty name removes them.",
 )
 @recording_options
 @pass_settings
@@ -40,7 +40,8 @@ def command(
     """
     from ganger.interpreting.admission.configuration.policy import gpu_resource_name_faults
 
-    if faults := list(gpu_resource_name_faults(gpu_resources, "--gpu-resource")):
+    names = tuple(sorted(set(gpu_resources) - {""}))
+    if faults := list(gpu_resource_name_faults(names, "--gpu-resource")):
         raise click.UsageError("; ".join(map(str, faults)))
 
     def create_recorder(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "RestartingRecorder":
@@ -52,7 +53,7 @@ def command(
             namespaces=namespaces,
             keep=keep,
             declarations=settings.declarations,
-            gpu_resources=tuple(sorted(set(gpu_resources))),
+            gpu_resources=names if gpu_resources else None,
         )
 
     run_recorder_until_signal(settings, lambda _: "recording", create_recorder, **given)

@@ -60,7 +60,7 @@ def command(
     LOG is an exported log, or - for standard input. The default is the log in the store, whose snapshots are
     then checked, too. --for and --since imply --steps, and still compare all decisions. With `-o json`, each
     step is a line, and the result goes to standard error. Exit code 0: all decisions are the same; 1: a
-    decision differs, and the first difference is printed.
+    decision differs, and the first difference is printed; 2: no decision of the log could be compared.
     """
     from ganger.cli.text.replay import replay_result_lines
 
@@ -75,7 +75,7 @@ def command(
         result = _replay_with_steps(settings, target, period, output, against_current=against_current)
     else:
         result = _replay_with_progress(settings, until, against_current=against_current)
-    lines = map(escape_to_one_line, replay_result_lines(result))
+    lines = map(escape_to_one_line, replay_result_lines(result, against_current=against_current))
     if output != "json":
         print("\n".join(wrap_for_stream(line, sys.stdout, hang=4) for line in lines))
     elif has_steps:
@@ -83,7 +83,9 @@ def command(
             print_note(line)
     else:
         print_json(result)
-    return 0 if result.same else 1
+    if result.differs:
+        return 1
+    return 0 if result.same else 2
 
 
 def _replay_with_steps(

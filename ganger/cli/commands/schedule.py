@@ -20,13 +20,16 @@ if TYPE_CHECKING:
 
 _LABEL = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _MAX_NAME_LENGTH = 253
+_DEFAULT_NAME = "ganger"
 
 
 @click.command()
 @click.option("--context", metavar="NAME", help="Schedule the cluster of this kubeconfig context.")
 @options.kubeconfig_option
 @click.option(
-    "--name", metavar="NAME", default="ganger", show_default=True, help="Bind Pods with this schedulerName."
+    "--name",
+    metavar="NAME",
+    help="Bind Pods with this schedulerName. Default: the name of the log's scheduler, or else ganger.",
 )
 @click.option("--preempt-others", is_flag=True, help="Allow ganger to preempt the Pods of other schedulers.")
 @click.option(
@@ -42,7 +45,7 @@ _MAX_NAME_LENGTH = 253
 def command(
     settings: Settings,
     /,
-    name: str,
+    name: str | None,
     preempt_others: bool,
     single_zone_node_groups: bool,
     namespaces: tuple[str, ...],
@@ -62,15 +65,21 @@ def command(
         raise CannotDo(
             "a scheduler must see the Pods of all namespaces, because they share the nodes: drop -n"
         )
-    if len(name) > _MAX_NAME_LENGTH or not re.fullmatch(rf"{_LABEL}(\.{_LABEL})*", name):
+    if name is not None and (
+        len(name) > _MAX_NAME_LENGTH or not re.fullmatch(rf"{_LABEL}(\.{_LABEL})*", name)
+    ):
         raise CannotDo(f"--name {name!r} must be a lowercase RFC 1123 subdomain, such as 'ganger'")
+
+    def name_in(cluster: "Cluster") -> str:
+        observed = cluster.state.observed
+        return name or (observed.schedules[0] if observed and observed.schedules else _DEFAULT_NAME)
 
     def create_replica(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
         from ganger.record.handover import SchedulerRole
         from ganger.schedule.scheduler import Replica
         from ganger.why.checks.runner import headline_text_for
 
-        role = SchedulerRole(name, preempt_others, single_zone_node_groups)
+        role = SchedulerRole(name_in(cluster), preempt_others, single_zone_node_groups)
         return Replica(
             cluster,
             client,
@@ -86,6 +95,6 @@ def command(
 
         policy_of_log = cluster.state.config.policy if cluster.position else NEW_LOG_POLICY
         policy = policy_of_log if config is None else config.policy
-        return f"scheduling as {name!r} with the policy {policy}, and recording"
+        return f"scheduling as {name_in(cluster)!r} with the policy {policy}, and recording"
 
     run_recorder_until_signal(settings, describe_activity, create_replica, **given)

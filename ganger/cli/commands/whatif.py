@@ -126,8 +126,8 @@ def command(
     manifests, and ganger says whether each job among them would start.
 
     Exit code 0: no job is affected; 1: a job is affected; 2: no affected job was found before the deadline,
-    or before damage in the log. With --require-start, 0: all submitted jobs would start; 1: a job would not
-    start; 2: ganger cannot tell, or found no job.
+    or before damage in the log, or ganger cannot tell. With --require-start, 0: all submitted jobs would
+    start; 1: a job would not start; 2: ganger cannot tell, or found no job.
     """
     from ganger.cli.text.whatif import NO_JOB_MESSAGE, render_whatif
 
@@ -164,6 +164,8 @@ def command(
         print_note(f"Saved as cluster {save}. Try: `{hint_command('why -A', cluster=save)}`")
     if require_start:
         return {True: 0, False: 1, None: 2}[would_all_jobs_start(result.submitted)]
+    if result.cannot_tell:
+        return 2
     if not result.same:
         return 1
     return 0 if result.complete and not result.next_runs_cut_off else 2

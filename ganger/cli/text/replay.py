@@ -12,7 +12,7 @@ _MAX_FIELDS = 20
 _MAX_VALUE_WIDTH = 60
 
 
-def replay_result_lines(result: ReplayResult) -> list[str]:
+def replay_result_lines(result: ReplayResult, *, against_current: bool = False) -> list[str]:
     """Return the result, then what was and was not checked, and last how to look into a difference."""
     divergence = result.divergence
     lines = [] if divergence is None else _divergence_lines(divergence)
@@ -21,7 +21,7 @@ def replay_result_lines(result: ReplayResult) -> list[str]:
     ]
     if divergence is None:
         lines.append(_describe_agreement(result))
-    lines += [*_coverage_lines(result), *_omission_lines(result)]
+    lines += [*_coverage_lines(result), *_omission_lines(result, against_current=against_current)]
     return lines if divergence is None else lines + _inspection_hint_lines(divergence)
 
 
@@ -43,12 +43,12 @@ def _coverage_lines(result: ReplayResult) -> Iterator[str]:
         yield f"The replay checked {events}{snapshots}, and stopped at this first difference"
     else:
         yield f"The replay checked {events}{snapshots}"
-    if result.same:
+    if not result.differs:
         yield f"The head hash is {result.head_hash}"
 
 
-def _omission_lines(result: ReplayResult) -> Iterator[str]:
-    if result.elsewhere:
+def _omission_lines(result: ReplayResult, *, against_current: bool) -> Iterator[str]:
+    if result.elsewhere and not against_current:
         yield (
             f"It skipped {count_noun(result.elsewhere, 'decision')} of another scheduler version "
             f"({', '.join(result.versions)}), which --against-current would repeat"

@@ -60,6 +60,8 @@ def summary_line(found: WhatIf) -> str:
 
 def effects_headline(result: WhatIf) -> str:
     """Return what the change does to the jobs of `result`. Empty if that is unknown or moot."""
+    if result.cannot_tell:
+        return f"Cannot tell which jobs would be affected: {result.cannot_tell}"
     sentences = []
     if effects := describe_effects(result):
         sentences.append(f"{_describe_change(result.changes)} would {effects}")

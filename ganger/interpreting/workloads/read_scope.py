@@ -6,6 +6,7 @@ Answers depend only on the value `ReadScope`. The sentences in `lacks` are for p
 from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Final
 
+from ganger.domain.events import SchedulerConfigured
 from ganger.domain.events.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.kinds import CLAIM_KINDS, NAMESPACE, NODE, POD, PRIORITY_CLASS, Kind
@@ -203,6 +204,14 @@ def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
         and is_snapshot_without_history(state)
         and len({pod.namespace for pod in state.pods.values()}) == 1
     )
+
+
+def describe_plugins_on_pseudonyms(state: State, config: SchedulerConfigured) -> str | None:
+    """Return why a simulation of `state` under `config` proves nothing, if a plugin meets pseudonyms."""
+    if not (config.added_plugins and is_redacted(state)):
+        return None
+    plugins = ", ".join(sorted(config.added_plugins))
+    return f"the log is redacted, and {plugins} cannot read its pseudonyms, so use the original log"
 
 
 def is_redacted(state: State) -> bool:

@@ -76,7 +76,13 @@ def find_forbidden_kinds(message: str) -> Iterator[tuple[str, str]]:
 SAVE_AGAIN: Final = "run `ganger dump-command` for the kubectl command that saves what is needed"
 TRUNCATED_MESSAGE: Final = "ends in the middle of an object: save it again"
 
-_FORMATS: Final = {b"\xfd7zXZ\0": "xz", b"BZh9": "bzip2", b"7z\xbc\xaf": "7-Zip", b"Rar!\x1a": "RAR"}
+_FORMATS: Final = {
+    rb"\xfd7zXZ\0": "xz",
+    rb"BZh[1-9]": "bzip2",
+    rb"\x04\x22\x4d\x18": "lz4",
+    rb"7z\xbc\xaf": "7-Zip",
+    rb"Rar!\x1a": "RAR",
+}
 _KIND: Final = re.compile(rb"^kind: ?\S", re.MULTILINE)
 _SHOWN: Final = 40
 
@@ -84,7 +90,7 @@ _SHOWN: Final = 40
 def unsupported_format_message(beginning: bytes) -> str | None:
     """Return advice for a file that is packed in a format that is not read; None for other files."""
     for mark, name in _FORMATS.items():
-        if beginning.startswith(mark):
+        if re.match(mark, beginning):
             return f"is packed with {name}, which ganger does not read: unpack it first"
     return None
 

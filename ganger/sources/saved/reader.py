@@ -203,6 +203,8 @@ class _FileCollector:
                 content = self._read_text(file)
         except BadArchive as error:
             raise BadRequest(f"{name}, {error}") from error
+        if problem := unsupported_format_message(content[:TAR_BLOCK_BYTES]):
+            raise BadRequest(f"{name} {problem}")
         if is_cluster_info_file_name(path):
             self._saved.lacks.append(CLUSTER_INFO_NOTE)
         if is_troubleshoot_errors_file(path):
@@ -300,7 +302,7 @@ CLUSTER_INFO_NOTE: Final = (
 )
 
 _OBJECT_FILE_NAME: Final = re.compile(
-    r"(?:\.(?:jsonl?|ndjson|ya?ml)|dump[^/]*\.txt)(?:\.gz|\.zst)?$", re.IGNORECASE
+    r"(?:\.(?:jsonl?|ndjson|ya?ml)|dump[^/]*\.txt)(?:\.(?:gz|zstd?|xz|bz2|lz4))?$", re.IGNORECASE
 )
 _ARCHIVE: Final = re.compile(r"\.(?:zip|tgz|tar(?:\.\w+)?)$", re.IGNORECASE)
 _NAMES: Final = "|".join(KIND_NAMES.values()).encode()

@@ -171,3 +171,30 @@ def test_watch_and_log_streams_end_when_the_token_loses_access(
     scope = {"type": "http", "method": "GET", "path": path, "query_string": query, "headers": headers}
     asyncio.run(asyncio.wait_for(api.app(scope, asyncio.Queue[Message]().get, send), 30))
     assert sent == [b"1", b"2"]
+
+
+@pytest.mark.parametrize("route", ["log", "export"])
+def test_lines_have_no_normal_end_if_the_token_expires(
+    api: Api, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, route: str
+) -> None:
+    monkeypatch.setattr("ganger.api.line_streams.CHUNK_BYTES", 1)
+    api.post(PODS, pod("a"), pod("b"))
+    require_tokens(api, tmp_path, ada=ADMIN)
+    has_more: list[bool] = []
+
+    async def send(message: Message) -> None:
+        if "body" in message:
+            has_more.append(message.get("more_body", False))
+            write_tokens(tmp_path, ada=ADMIN | {"expires": "2001-01-01T00:00:00Z"})
+            api.clock.advance_to(api.clock.now() + RECHECK_US)
+
+    headers = Headers(bearer("ada") | {"Host": "localhost", "Accept": "application/x-ndjson"}).raw
+    scope = {
+        "type": "http",
+        "method": "GET",
+        "path": f"{GANGER_V1}/{route}",
+        "query_string": b"",
+        "headers": headers,
+    }
+    asyncio.run(asyncio.wait_for(api.app(scope, asyncio.Queue[Message]().get, send), 30))
+    assert has_more == [True]

@@ -56,7 +56,7 @@ def test_failed_change_feed_of_the_store_fails_readyz(api: Api) -> None:
 def _samples(api: Api) -> dict[str, float]:
     """Every sample that is not zero, by name and labels, those of the server's own cluster."""
     reply = api.client.get("/metrics")
-    assert reply.headers["content-type"].startswith("text/plain")
+    assert reply.headers["content-type"] == "text/plain; version=0.0.4; charset=utf-8"
     found = {}
     for family in text_string_to_metric_families(reply.text):
         for sample in family.samples:

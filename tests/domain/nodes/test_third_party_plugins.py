@@ -364,3 +364,18 @@ def test_run_replay_and_detailed_why_fail_if_the_plugin_is_missing(project: Proj
 def test_log_that_enables_a_custom_plugin_cannot_be_redacted(project: Project) -> None:
     told = project.ganger("log export --redact redacted.jsonl", code=2).stderr
     assert "the configuration at position 1 enables TeamNodes, which cannot read pseudonyms" in told
+
+
+@pytest.mark.slow
+def test_plugin_gives_no_answer_about_a_redacted_log(package: Path, tmp_path: Path) -> None:
+    project = Project(tmp_path, package)
+    objects = [node("n1", labels={"team": "red"}), pod("guest")]
+    (tmp_path / "configuration.yaml").write_text(CONFIGURATION)
+    (tmp_path / "objects.yaml").write_text(yaml.safe_dump_all(objects))
+    project.ganger("apply -f objects.yaml")
+    project.ganger("log export --redact redacted.jsonl")
+    project.ganger("whatif --config configuration.yaml", code=1)
+    told = project.ganger("whatif --from redacted.jsonl --config configuration.yaml", code=2).stdout
+    assert told.startswith("Cannot tell which jobs would be affected: the log is redacted, and TeamNodes")
+    told = project.ganger("plan redacted.jsonl --policy configuration.yaml", code=2).stderr
+    assert "TeamNodes cannot read its pseudonyms" in told

@@ -12,9 +12,9 @@ from support.stores.waiting import wait_for
 class RecordProcess:
     """Records the API server at `url` into the store at `location`. It can be started again and again."""
 
-    def __init__(self, url: str, location: str, folder: Path) -> None:
+    def __init__(self, url: str, location: str, folder: Path, command: str = "record") -> None:
         kubeconfig = write_kubeconfig(folder, url)
-        self._command = [str(GANGER), "--store", location, "record", "--kubeconfig", str(kubeconfig)]
+        self._command = [str(GANGER), "--store", location, command, "--kubeconfig", str(kubeconfig)]
         self._notes = folder / "notes"
 
     def start(self, *options: str) -> None:

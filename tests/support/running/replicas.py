@@ -59,7 +59,7 @@ class World:
             self.server.put(POD, {**member, "spec": {**member["spec"], "schedulerName": scheduler}})
 
     @contextmanager
-    def running(self, location, *, schedules=True, config=None, gpu_resources=()):
+    def running(self, location, *, schedules=True, config=None, gpu_resources=None):
         with (
             closing(open_store(str(location), create=True)) as store,
             closing(ApiClient(resolve_cluster_access(None, self.kubeconfig))) as client,

@@ -1,7 +1,8 @@
 """Turns the events of a log into the lives of Pods. No other reader of the past interprets these events.
 
 The follower needs no State. So it gives a Pod the same life from the whole log as from the events that an
-index has for that Pod and its node.
+index has for that Pod and its node. Only a Pod that was already terminating when a gap of a record began
+needs more: `pod_gap` dates its end.
 """
 
 from collections.abc import Callable, Mapping
@@ -33,6 +34,8 @@ _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 _NO_TIMES: Final = ev.PodTimes()
 _STALE_CONDITION_US: Final = 120 * SECOND
 """After this time, Kubernetes withdraws the condition DisruptionTarget of a Pod that is not deleted."""
+_CATCH_UP_US: Final = 10 * SECOND
+"""For so long after a gap, a resumed watch may still bring the changes of that gap."""
 
 
 class _Fields(msgspec.Struct, frozen=True, gc=False, rename="camel"):
@@ -92,6 +95,8 @@ class PodFollower:
         self.present: dict[str, PodLife] = {}
         self.nodes = {} if nodes is None else nodes
         self.seen = seen_time_in(observed, 0)
+        self.pod_gap: ev.NotWatched | None = None
+        """The last gap in the watch of Pods. A reader of the whole log sets it."""
         self._position = 0
         self._evicted: dict[str, PodLife] = {}
         """By uid, the evicted Pods whose node's change may still come: nodes have their own watch."""
@@ -165,6 +170,8 @@ class PodFollower:
             times = ev.PodTimes(scheduled=scheduled)
             life.bound = life.assigned = None
         deleted = None if pod.deletion is None else pod.deletion.at
+        if pod.deletion is not None and pod.deletion_observed:
+            life.deadline = pod.deletion.at + pod.deletion.grace * SECOND
         self._update(life, pod.bound_to, pod.phase, pod.started_us, deleted, times)
         return life
 
@@ -215,6 +222,8 @@ class PodFollower:
         elif updated.object is not UNSET:
             manifest = _decode_pod(updated.object)
             marked = self._read_manifest(life, manifest, self.seen.at)
+            if marked is not None and marked < self.seen.at and not was_deleted:
+                life.deletion_seen_late = self.seen.at
             self._read_status(life, updated, manifest.status, deleted or marked)
         elif updated.status is not UNSET:
             self._read_status(life, updated, read_status(updated.status), deleted)
@@ -235,7 +244,8 @@ class PodFollower:
         if metadata.deletion_timestamp is None:
             return None
         grace = (metadata.deletion_grace_period_seconds or 0) * SECOND
-        return self.seen.log_or_object_time(parse_time_or(metadata.deletion_timestamp, at) - grace)
+        life.deadline = parse_time_or(metadata.deletion_timestamp, at)
+        return self.seen.log_or_object_time(life.deadline - grace)
 
     def _read_status(
         self, life: PodLife, change: ev.PodAdded | ev.PodUpdated, status: ObservedStatus, deleted: int | None
@@ -287,7 +297,7 @@ class PodFollower:
             life.phase_seen = seen.at
 
     def _finish(self, life: PodLife, finished: int | None, deleted: int | None, *, was_seen: bool) -> None:
-        at = self.seen.log_or_object_time(finished)
+        at = self._leaving_time(life) if finished is None else self.seen.log_or_object_time(finished)
         if deleted is not None and deleted <= at:
             life.end(_end_time(life, deleted), was_deleted=True)
         is_success = life.phase == "Succeeded" and life.disrupted is None and bool(life.node)
@@ -306,9 +316,27 @@ class PodFollower:
             self._note_deletion(life)
         if life.stage <= LifeStage.LEAVING:
             life.end(_end_time(life, self.seen.at), was_deleted=True)
-            life.left = self.seen.at if life.node else None
+            life.left = self._leaving_time(life) if life.node else None
             life.stage = LifeStage.OVER
         return life
+
+    def _leaving_time(self, life: PodLife) -> int:
+        """Date a Pod's undated end: now, or by its deadline if the log sees it late.
+
+        A Pod can outlive its deadline, so it counts for as long as the log has watched it.
+        """
+        now, gap = self.seen.at, self.pod_gap
+        if life.deadline is None:
+            return now
+        if gap is not None and (gap.until is None or now <= gap.until + _CATCH_UP_US):
+            watched_until = gap.since
+        elif life.deletion_seen_late is not None and now <= life.deletion_seen_late + LOG_DELAY_US:
+            watched_until = 0
+        else:
+            return now
+        return self.seen.log_or_object_time(
+            max(life.deadline, watched_until, life.started or life.assigned or 0)
+        )
 
     # Decisions of schedulers
 

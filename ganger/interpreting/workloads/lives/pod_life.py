@@ -81,6 +81,10 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     """When its deletion began, or when it failed or succeeded: the first of these."""
     left: int | None = None
     """When it gave back its room. None also if it was first seen after its end, without a `finishedAt`."""
+    deadline: int | None = None
+    """Its `deletionTimestamp`: when its grace period ends."""
+    deletion_seen_late: int | None = None
+    """When the log saw that its deletion had begun, if that was not at once."""
     removed: int | None = None
     """When the log saw that its object was gone."""
 
