@@ -31,7 +31,6 @@ _OTHER_LEASES: Final = {"default-scheduler": "kube-scheduler"}
 """kube-scheduler holds the Lease of its program, not of its profile."""
 _RELEASE_TIMEOUT_S: Final = 2
 _NO_LEASES_CODES: Final = (
-    HTTPStatus.FORBIDDEN,
     HTTPStatus.NOT_FOUND,
     HTTPStatus.METHOD_NOT_ALLOWED,
     HTTPStatus.NOT_IMPLEMENTED,
@@ -65,7 +64,7 @@ class NameLease:
         self._replaced_until_s = steady() + RENEW_DEADLINE_S
         """A leader whose lease was lost with the store's last commits may renew the Lease for so long."""
         self._is_unknown = False
-        """Whether the API server forbids or lacks Leases. The replica then acts without the Lease."""
+        """Whether the API server lacks Leases. The replica then acts without the Lease."""
         self._unanswered = Obstacle(
             "name", f"the API server has not confirmed the Lease kube-system/{self._name}", is_usual=True
         )

@@ -67,6 +67,7 @@ def test_leader_fault_fails_readyz_and_its_start_and_end_are_logged_once(
             ("store", "the disk is full", leader.cluster.log, "append_all", full),
             ("store", "the disk is full", leader.cluster.log.store, "write_transaction", full),
             ("name", "no leases today", server, "_lease", lambda *_: (500, {"message": "no leases today"})),
+            ("name", "not in the role", server, "_lease", lambda *_: (403, {"message": "not in the role"})),
         ]
         wait_for_readiness(port, 200, True)
         assert caplog.messages == ["this replica leads"]
