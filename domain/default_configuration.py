@@ -22,4 +22,4 @@ def default_policy_config(policy: str | None) -> SchedulerConfigured:
 
 def with_gpu_policy(config: SchedulerConfigured) -> SchedulerConfigured:
     """Return `config` after a change to the policy `gpu` with its defaults."""
-    return replace(config, gpu=DEFAULT_GPU_POLICY, retry="onChange")
+    return replace(config, gpu=DEFAULT_GPU_POLICY, retry="onChange", siblings="lean")

@@ -40,6 +40,7 @@ policy:
   # holdForLostMember: 2m
   # releaseShortGangAfter: auto
   # stuckAfter: 2m
+  # siblings: lean # greedy under kube-scheduler
 
 scheduler:
   replicas: 2 # one leads

@@ -23,6 +23,7 @@ from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.state import State
 from ganger.explaining.recorded_attempt import RecordedAttempt
 from ganger.interpreting.describing.event_summaries import describe_fitting_pods
+from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
 from ganger.store.errors import DamagedEvent
 from ganger.trial.job_removal import group_deleted_event, pod_deleted_event
 from ganger.trial.trial import Trial
@@ -208,6 +209,8 @@ class DryRunScheduler:
         decision = Trial(self.cluster, state, now).decide(entity)
         if decision.attempt.outcome == "scheduled":
             return DryRunDecision(state, state, decision)
+        if not entity.is_pod and (start := self._start_under_published_policy(state, entity, now)):
+            return DryRunDecision(state, state, start)
         shared = self.shared
         trial = (
             shared.trial
@@ -216,6 +219,25 @@ class DryRunScheduler:
         )
         attempted = trial.apply_events([decision.attempt])  # alone: no Pod is evicted
         return DryRunDecision(state, attempted.state, decision)
+
+    def _start_under_published_policy(self, state: State, entity: Entity, now: int) -> Decision | None:
+        """Return the decision that starts a group under the policy on its scheduler's Lease; else None.
+
+        The policy `gpu` finds placements that the rules of kube-scheduler miss.
+        """
+        scheduler = next(state.pending_pods_of(entity)).spec.scheduler
+        if not published_policy_events(state, scheduler):
+            return None
+        configured = state.cached(
+            DryRunScheduler,
+            (state.position, scheduler),
+            lambda: Trial(self.cluster, state, 0).with_published_policy(scheduler).state,
+        )
+        same = configured.queue.entities.get(entity.name)
+        if same is None or same.gate is not None:  # ganger schedule groups or gates these Pods in another way
+            return None
+        decision = Trial(self.cluster, configured, now).decide(same)
+        return decision if decision.bindings else None
 
     def confirms_refusal(
         self, state: State, refusal: SchedulerRefusal, *, listed: bool = False

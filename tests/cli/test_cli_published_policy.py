@@ -9,6 +9,7 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import Profile
 from ganger.interpreting.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
+from ganger.testing import manifests
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
     http_reply,
@@ -83,3 +84,21 @@ def test_remedies_are_tested_under_the_holds_of_the_published_policy(ganger, tmp
     told = ganger("why", "pod/small", "-o", "json", "-f", str(tmp_path / "dump.json")).out
     assert json.loads(told)["wouldHelp"][0]["change"] == "add a node like n1"
     assert "an unnamed reporter" in told
+
+
+@pytest.mark.parametrize(("siblings", "starts"), [("lean", True), ("greedy", False)])
+def test_tree_is_judged_with_the_published_siblings(ganger, tmp_path, siblings, starts):
+    annotation = policy_annotation(SchedulerConfigured(gpu=GpuPolicy(), siblings=siblings), "one")
+    metadata = {"name": "ganger", "namespace": "kube-system", "annotations": {POLICY: annotation}}
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata}
+    members = {"a-0": "a", "a-1": "a", "b-0": "b"}
+    items = [
+        node("n1", gpu=2),
+        lease | {"spec": {"holderIdentity": "one"}},
+        manifests.composite("top", 2),
+        *(manifests.group(role, 1, parent="top") for role in "ab"),
+        *(manifests.pod(name, gpu=1, group=role, schedulerName="ganger") for name, role in members.items()),
+    ]
+    (tmp_path / "dump.json").write_text(json.dumps({"kind": "List", "items": items}))
+    told = ganger("why", "compositepodgroup/top", "-o", "json", "-f", str(tmp_path / "dump.json")).out
+    assert any(each["code"].startswith("scheduling.fits") for each in json.loads(told)["findings"]) == starts

@@ -12,9 +12,10 @@ import pytest
 import yaml
 
 from ganger.cli.policies import read_scheduler_config
-from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
+from ganger.domain.default_configuration import default_policy_config
+from ganger.domain.kube.policy import ORDERS, POLICIES
 from ganger.domain.scheduler_version import VERSION
-from ganger.interpreting.admission.configuration.policy import dump_policy
+from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.questions.manifest_files import read_job_kinds
 from support.api_servers.real_api_server import needs_assets
@@ -34,6 +35,7 @@ SETTINGS = {
     "holdForLostMember": "never",
     "releaseShortGangAfter": "1m",
     "stuckAfter": "5m",
+    "siblings": "greedy",
 }
 PLACE = {
     "nodeSelector": {"pool": "system"},
@@ -121,7 +123,7 @@ def test_chart_version_and_policy_schema_match_the_code() -> None:
     assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)
     known = json.loads((CHART / "values.schema.json").read_text())["properties"]["policy"]["properties"]
     assert (known.pop("name")["enum"], known["order"]["enum"]) == (list(POLICIES), list(ORDERS))
-    assert {"policy", *known} == dump_policy(GpuPolicy()).keys()
+    assert {"policy", "retry", *known} == dump_configuration(default_policy_config("gpu"))["ganger"].keys()
 
 
 def test_helm_values_appear_in_the_rendered_objects() -> None:
@@ -187,7 +189,8 @@ def test_policy_values_are_mounted_as_config_and_changes_restart_pods(tmp_path: 
     ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
     assert f"--config={folder}/{name}" in container["args"]
     (tmp_path / name).write_text(text)
-    assert dump_policy(read_scheduler_config(str(tmp_path / name)).gpu) == {"policy": "gpu", **SETTINGS}
+    settings = dump_configuration(read_scheduler_config(str(tmp_path / name)))["ganger"]
+    assert settings == {"policy": "gpu", "retry": "onChange", **SETTINGS}
     assert _pod(_rendered({"policy": SETTINGS | {"holdAfter": "2h"}}), "scheduler") != pod
 
 

@@ -399,11 +399,26 @@ def test_hold_factor_is_parsed_as_an_exact_fraction(factor: str) -> None:
 def test_new_default_is_stated_and_an_absent_field_keeps_its_old_meaning(
     setting: str, stored: bytes, shown: str
 ) -> None:
-    config = configured(f"ganger: {{policy: gpu, {setting}}}")
+    config = configured(f"ganger: {{policy: gpu, siblings: greedy, {setting}}}")
     assert encode_event_for_append(config, actor="user").payload == stored
     document = dump_configuration(msgspec.json.decode(stored, type=SchedulerConfigured))
     assert document["ganger"]["releaseShortGangAfter"] == shown
     assert read_configuration(document).config == config
+
+
+@pytest.mark.parametrize(
+    ("settings", "stored", "meant"),
+    [
+        ("policy: gpu", "lean", "lean"),
+        ("policy: gpu, siblings: greedy", None, "greedy"),
+        ("policy: kube-scheduler", None, "greedy"),
+    ],
+)
+def test_lean_is_stated_for_the_policy_gpu_and_absent_siblings_are_greedy(settings, stored, meant):
+    payload = encode_event_for_append(configured(f"ganger: {{{settings}}}"), actor="user").payload
+    assert msgspec.json.decode(payload).get("siblings") == stored
+    document = dump_configuration(msgspec.json.decode(payload, type=SchedulerConfigured))
+    assert read_configuration(document).config.siblings == meant
 
 
 @pytest.mark.parametrize("policy", POLICIES)

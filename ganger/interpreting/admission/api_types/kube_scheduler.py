@@ -79,7 +79,8 @@ class Ganger(Struct):
     `byClock` (as in kube-scheduler 1.37). The policy `gpu` refuses `byClock`."""
     siblings: str | None = None
     """How the children of a composite group are placed: `greedy` (each child gets all that fits, as in
-    kube-scheduler 1.37) or `lean` (each child gets its minimum first)."""
+    kube-scheduler 1.37) or `lean` (each child gets its minimum first). Under the policy `gpu`, the default is
+    `lean`."""
 
 
 class KubeSchedulerConfiguration(Struct):

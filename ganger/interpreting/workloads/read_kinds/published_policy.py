@@ -4,7 +4,7 @@ Anyone who may read the Lease reads them, so they have no names: neither `gpuRes
 They count only while their `holder` has the Lease, since an earlier release would leave them there.
 """
 
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 
@@ -37,6 +37,7 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
     order: str | None = None
     hold_factor: float | None = None
     hold_after: str | None = None
+    siblings: Literal["greedy", "lean"] = "greedy"
     single_zone_node_groups: bool = False
 
     @property
@@ -105,5 +106,5 @@ def published_policy_events(state: State, scheduler: str, *others: str) -> list[
     published = published_policy(state, scheduler) if state.is_observe_only else None
     if not (state.observed and published and published.is_gpu and (policy := published.gpu_settings)):
         return []
-    config = msgspec.structs.replace(state.config, gpu=policy, retry="onChange")
+    config = msgspec.structs.replace(state.config, gpu=policy, retry="onChange", siblings=published.siblings)
     return [*state.observed.scheduler_change_events((scheduler, *others)), config]
