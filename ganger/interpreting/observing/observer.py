@@ -44,6 +44,7 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
+from ganger.domain.kube.message_masking import mask_message
 from ganger.domain.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES
 from ganger.interpreting.observing.event_slots import is_worth_storing
@@ -538,7 +539,8 @@ class Observer:
         if known is None or not verdicts:
             return
         logged = _verdicts_by_condition(known)
-        for verdict in verdicts:
+        for reported in verdicts:
+            verdict = reported._replace(message=mask_message(reported.message))
             if not is_new_verdict(verdict, logged.get(verdict.condition)):
                 continue
             logged[verdict.condition] = verdict

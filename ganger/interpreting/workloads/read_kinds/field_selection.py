@@ -5,7 +5,6 @@ reads a value reports what is wrong with it. Most changes are of the status alon
 picked once for its text.
 """
 
-import re
 from decimal import Decimal
 from functools import lru_cache
 from itertools import islice
@@ -15,6 +14,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.events.envelope import canonical_json
+from ganger.domain.kube.message_masking import mask_message
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
@@ -39,8 +39,7 @@ _MAX_DEPTH: Final = 32
 _MAX_DIGITS: Final = 30
 _MAX_CONDITIONS: Final = 16
 _MAX_CACHED_BYTES: Final = 16 << 10
-_COMMAND: Final = re.compile(r'(?<=exec: )\\*"[^"]*"')
-"""A container runtime quotes the command that it cannot start."""
+_MESSAGE_FIELDS: Final = ("message", "note")
 
 
 class _ReadMetadata(Trimmed, kw_only=True):
@@ -151,8 +150,8 @@ def controlling_owner(owners: list[TrimmedOwner] | None) -> str | None:
 
 
 def trim_message(message: str) -> str:
-    """Hide the container command that a runtime's message may quote, and truncate the message."""
-    return shorten_message(_COMMAND.sub('"..."', message), LONGEST_TEXT)
+    """Hide the commands and secrets that a message may quote, and truncate the message."""
+    return shorten_message(mask_message(message), LONGEST_TEXT)
 
 
 def select_fields(
@@ -171,7 +170,9 @@ def select_fields(
             inner = kept if isinstance(kept, FieldContent) else kept.get(name, kept.get("*"))
             is_no_word = inner is FieldContent.WORD and isinstance(each, dict | list)
             if each is not None and inner is not None and not is_no_word:
-                found[name] = select_fields(each, inner, annotations, depth + 1)
+                is_whole_message = name in _MESSAGE_FIELDS and inner is FieldContent.PLAIN
+                masked = mask_message(each) if is_whole_message and isinstance(each, str) else each
+                found[name] = select_fields(masked, inner, annotations, depth + 1)
         return found
     if isinstance(value, str):
         return (

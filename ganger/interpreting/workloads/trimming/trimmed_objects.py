@@ -12,6 +12,7 @@ import msgspec
 
 from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.alpha_groups import WorkloadRef
+from ganger.domain.kube.message_masking import mask_message
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.state.stored_manifests import (
     INFER_GANG,
@@ -124,6 +125,10 @@ class TrimmedCondition(Trimmed):
     reason: str = ""
     status: str = ""
     type: str = ""
+
+    def __post_init__(self) -> None:
+        if self.message:
+            self.message = mask_message(self.message)
 
 
 class TrimmedResources(Trimmed):
@@ -366,8 +371,8 @@ class TrimmedEvent(Trimmed, kw_only=True):
 
     @property
     def text(self) -> str:
-        """The message of the Event, cut to a maximum length."""
-        return (self.message or self.note)[:_LONGEST_EVENT_TEXT]
+        """The message of the Event, masked, and cut to a maximum length."""
+        return mask_message(self.message or self.note)[:_LONGEST_EVENT_TEXT]
 
     @property
     def reporter(self) -> str:
