@@ -2,7 +2,8 @@
 
 A selector can compute with the texts that it reads, so no pseudonym can stand for them. Selectors therefore
 stay, and so do the drivers and attributes that they can read. They describe hardware, as the names of
-resources do. The name of a DeviceClass stays only if a Pod requests it as a resource.
+resources do. The exception is in `device_identifiers`. The name of a DeviceClass stays only if a Pod
+requests it as a resource.
 """
 
 import re
@@ -59,7 +60,7 @@ PRESERVED_VOLUME_FIELDS: Final = frozenset(
 PRESERVED_DEVICE_FIELDS: Final = frozenset(
     (
         "allocationMode allocationTimestamp consumedCapacity counters distinctAttribute "
-        "driver expression extendedResourceName matchAttribute"
+        "driver extendedResourceName matchAttribute"
     ).split()
 )
 

@@ -31,6 +31,7 @@ from ganger.interpreting.admission.groups import PROTECTION_FINALIZER
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES
 from ganger.interpreting.gpus.fractions import RESERVES_CARD, has_kai_reservation_marks
 from ganger.interpreting.redaction import claims, gpu_shares
+from ganger.interpreting.redaction.device_identifiers import is_identifier_attribute, redact_selector
 from ganger.interpreting.redaction.pseudonyms import Pseudonyms
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
@@ -571,6 +572,8 @@ class _DeviceRedactor(Redactor):
                 value
             ):
                 return value
+            case "expression", str():
+                return redact_selector(value, self.name)
             case "deviceClassName", str():
                 return self._redact_object_key(DEVICE_CLASS.name, value)
             case "nodeSelector", dict():
@@ -583,6 +586,8 @@ class _DeviceRedactor(Redactor):
                 return super()._redact_field(field, value)
 
     def _redact_attribute(self, name: str, value: Any) -> Any:
+        if is_identifier_attribute(name):
+            return self._redact_field("", value)
         is_version = isinstance(value, dict) and ("version" in value or "versions" in value)
         stays = is_version or gpu_shares.is_gpu_partition_attribute(name, value)
         return value if stays or name.rpartition("/")[2] in self._selected else self._redact_field("", value)
