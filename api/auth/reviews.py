@@ -103,7 +103,7 @@ class KubernetesAuthority:
         *,
         audiences: tuple[str, ...] = (),
     ) -> None:
-        self._audiences = audiences
+        self.audiences = audiences
         self._cluster = cluster
         self._tokens = TtlCache[_ReviewStatus](MAX_CACHED_TOKENS, CACHE_TTL_US, now_us)
         self._rights = TtlCache[_ReviewStatus](MAX_CACHED_RIGHTS, CACHE_TTL_US, now_us)
@@ -115,7 +115,7 @@ class KubernetesAuthority:
     def check_reviews_allowed(self) -> None:
         """Raise ClusterError unless ganger may create TokenReviews and SubjectAccessReviews."""
         try:
-            self._post_review(TOKEN_REVIEWS, _token_review_body("none", self._audiences))
+            self._post_review(TOKEN_REVIEWS, _token_review_body("none", self.audiences))
             self._post_review(
                 ACCESS_REVIEWS, _access_review_body(_UserInfo("system:anonymous"), list_pods_right())
             )
@@ -130,12 +130,13 @@ class KubernetesAuthority:
 
     def authenticate(self, token: str) -> Account:
         status = self._cached_review_status(
-            self._tokens, TOKEN_REVIEWS, _token_review_body(token, self._audiences)
+            self._tokens, TOKEN_REVIEWS, _token_review_body(token, self.audiences)
         )
+        # An authenticator that knows no audiences accepts the API server's tokens.
+        if self.audiences and set(self.audiences).isdisjoint(status.audiences):
+            raise Unauthorized(f'the token has expired, or is not for the audience "{self.audiences[0]}"')
         if not status.authenticated or not status.user.username:
             raise Unauthorized
-        if self._audiences and set(self._audiences).isdisjoint(status.audiences):
-            raise Unauthorized  # an authenticator that knows no audiences accepts the API server's tokens
         return _ReviewedAccount(status.user.username, self._cluster, partial(self._is_allowed, status.user))
 
     def _is_allowed(self, user: _UserInfo, right: Right) -> bool:

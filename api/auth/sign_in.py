@@ -103,11 +103,12 @@ def _is_https(request: Request) -> bool:
 
 def _render_form(request: Request, wanted: str, refusal: Refused | None = None) -> Response:
     title = "Sign in" if refusal is None or isinstance(refusal, Unauthorized) else "Not shown"
+    authority = _require_authority(request)
     return _render_page(
         title,
         refusal,
         wanted=wanted,
-        of_kubernetes=isinstance(_require_authority(request), KubernetesAuthority),
+        audiences=authority.audiences if isinstance(authority, KubernetesAuthority) else None,
     )
 
 

@@ -60,6 +60,8 @@ server:
   enabled: true
   replicas: 2
   tlsSecret: ganger-tls # you make it, with a certificate for ganger.NAMESPACE.svc
+  # A token must be for one of these. With [], it must be one for the cluster itself, which the servers could then misuse.
+  tokenAudiences: [ganger]
   extraArgs: [] # such as --allowed-host=ganger.example.com
   resources:
     requests: {cpu: 250m, memory: 512Mi}

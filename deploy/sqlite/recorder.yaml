@@ -28,6 +28,7 @@ spec:
             - --allowed-host=ganger.$(NAMESPACE).svc
             - --read-only
             - --auth=kubernetes
+            - --token-audience=ganger
             - --tls-cert=/etc/ganger/tls/tls.crt
             - --tls-key=/etc/ganger/tls/tls.key
           env:

@@ -118,6 +118,20 @@ def test_chart_names_the_namespace_of_the_autoscalers_status(mode: str) -> None:
     assert {"name": "GANGER_AUTOSCALER_NAMESPACE", "value": "scaling"} in container["env"]
 
 
+@pytest.mark.parametrize(
+    ("server", "audiences"),
+    [
+        ({}, ["ganger"]),
+        ({"tokenAudiences": None}, ["ganger"]),  # as with the reused values of a chart that lacked it
+        ({"tokenAudiences": []}, []),
+        ({"tokenAudiences": ["a", "b"]}, ["a", "b"]),
+    ],
+)
+def test_servers_accept_the_clusters_own_tokens_only_on_request(server: Any, audiences: list[str]) -> None:
+    words = _pod(_rendered({"server": server}), "server")["spec"]["containers"][0]["args"]
+    assert [word.partition("=")[2] for word in words if word.startswith("--token-audience")] == audiences
+
+
 def test_chart_version_and_policy_schema_match_the_code() -> None:
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)

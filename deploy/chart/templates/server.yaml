@@ -25,6 +25,9 @@ spec:
             - --allowed-host=ganger.$(NAMESPACE).svc
             - --read-only
             - --auth=kubernetes
+            {{- range dig "tokenAudiences" (list "ganger") .Values.server }}
+            - {{ print "--token-audience=" . | quote }}
+            {{- end }}
             - --tls-cert=/etc/ganger/tls/tls.crt
             - --tls-key=/etc/ganger/tls/tls.key
             {{- range .Values.server.extraArgs }}

@@ -144,6 +144,9 @@ def test_token_without_the_configured_audience_returns_401(
         host="", port=0, auth="kubernetes", kubeconfig=kubeconfig, token_audiences=("ganger",)
     )
     with access_policy_from_options(options, "default") as api.app.state.policy:
-        assert api.client.get(PODS).status_code == code
+        reply = api.client.get(PODS)
+        assert reply.status_code == code
+        assert code == 200 or 'for the audience "ganger"' in reply.json()["message"]
+        assert "kubectl create token NAME --audience ganger" in api.client.get("/ui/sign-in").text
     reviews = [json.loads(each.body)["spec"] for each in kubernetes.requests]
     assert {"token": token_of("ada"), "audiences": ["ganger"]} in reviews

@@ -148,7 +148,7 @@ class _Release:
 
     def why(self, job: str) -> str:
         """Ask the server. Return the answer and its exit code in one line."""
-        token = self.cluster.kubectl("create", "token", "reader").strip()
+        token = self.cluster.kubectl("create", "token", "reader", "--audience=ganger").strip()
         environment = os.environ | {"GANGER_TOKEN": token, "GANGER_CA_FILE": str(self._authority)}
         server = f"--server=https://127.0.0.1:{self._setup.devices.server_port}"
         command = [GANGER, "why", f"job/{job}", "--namespace", self.cluster.name, server]
