@@ -170,18 +170,20 @@ def test_a_password_in_a_url_is_never_printed(
 
 
 @pytest.mark.parametrize(
-    ("url", "token", "warns"),
+    ("url", "token", "without_tls", "is_refused"),
     [
-        (f"http://{NAME}", "t", True),
-        (f"me:SECRET@{NAME}", "t", True),
-        (f"http://{NAME}", "", False),
-        (f"https://{NAME}", "t", False),
-        ("http://127.0.0.1:{port}", "t", False),
-        ("http://localhost:{port}", "t", False),
+        (f"http://{NAME}", "t", "", True),
+        (f"me:SECRET@{NAME}", "t", "", True),
+        (f"http://{NAME}", "t", "false", True),
+        (f"http://{NAME}", "t", "true", False),
+        (f"http://{NAME}", "", "", False),
+        (f"https://{NAME}", "t", "", False),
+        ("http://127.0.0.1:{port}", "t", "", False),
+        ("http://localhost:{port}", "t", "", False),
     ],
 )
-def test_a_token_without_tls_to_another_machine_is_warned_of(
-    ganger: Ganger, monkeypatch: pytest.MonkeyPatch, url: str, token: str, warns: bool
+def test_a_token_goes_to_another_machine_without_tls_only_on_request(
+    ganger: Ganger, monkeypatch: pytest.MonkeyPatch, url: str, token: str, without_tls: str, is_refused: bool
 ) -> None:
     server = ScriptedApiServer(serving_tls(NAME) if url.startswith("https") else None)
     server.answer("/api/v1/nodes", http_reply({"items": [node("n1")]}))
@@ -191,10 +193,15 @@ def test_a_token_without_tls_to_another_machine_is_warned_of(
             monkeypatch.setenv(name, f"u:p@{running.address}")
         monkeypatch.setenv("GANGER_CA_FILE", "ca.crt")
         monkeypatch.setenv("GANGER_TOKEN", token)
+        monkeypatch.setenv("GANGER_TOKEN_WITHOUT_TLS", without_tls)
         result = ganger("get", "nodes", "-o", "name", "--server", url.format(port=server.port))
-    assert (result.out, result.err.count("Warning: GANGER_TOKEN is sent to")) == ("node/n1\n", warns)
     assert "SECRET" not in result.err
-    assert server.requests[0].headers.get("authorization") == (f"Bearer {token}" if token else None)
+    if is_refused:
+        assert (result.out, len(server.requests)) == ("", 0)
+        assert "GANGER_TOKEN_WITHOUT_TLS=true" in result.err
+    else:
+        assert (result.out, result.err) == ("node/n1\n", "")
+        assert server.requests[0].headers.get("authorization") == (f"Bearer {token}" if token else None)
 
 
 @pytest.mark.slow

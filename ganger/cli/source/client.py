@@ -30,7 +30,6 @@ from ganger.interpreting.describing.queue_listing import QueueListing
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import resolve_local_time_by_clock
 from ganger.questions.named_objects import Purpose, ResolvedName
-from ganger.questions.notes import warn
 from ganger.questions.open_cluster import check_cluster_name
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.questions.targets import NameQuery
@@ -61,6 +60,7 @@ Query = Mapping[str, str | Sequence[str] | None]
 
 # The token is not an option, since other users of a machine can read a command line.
 TOKEN_ENV: Final = "GANGER_TOKEN"
+WITHOUT_TLS_ENV: Final = "GANGER_TOKEN_WITHOUT_TLS"
 CA_FILE_ENV: Final = "GANGER_CA_FILE"
 
 
@@ -405,14 +405,15 @@ def _error_from_response(response: BaseHTTPResponse, content: bytes) -> FromServ
 
 
 def _authorization_headers(server: SplitResult) -> list[tuple[str, str]]:
-    """Return the bearer token header, if set. Warns without TLS; raises CannotDo for a malformed token."""
+    """Return the bearer token header, if set. Raises CannotDo if it is malformed or would be exposed."""
     token = os.environ.get(TOKEN_ENV, "").strip()
     if not (token.isascii() and token.isprintable()):
         raise CannotDo(f"{TOKEN_ENV}: must be one line of ASCII")
-    if token and server.scheme == "http" and not is_loopback_host(server.hostname or ""):
-        warn(
-            f"{TOKEN_ENV} is sent to {mask_secrets(server.geturl())} without TLS, so others can read it: "
-            "use https://"
+    is_exposed = server.scheme == "http" and not is_loopback_host(server.hostname or "")
+    if token and is_exposed and os.environ.get(WITHOUT_TLS_ENV) != "true":
+        raise CannotDo(
+            f"{TOKEN_ENV} is not sent to {mask_secrets(server.geturl())}, since others could read it without "
+            f"TLS: use https://, unset {TOKEN_ENV}, or set {WITHOUT_TLS_ENV}=true if you trust the network"
         )
     return [("Authorization", f"Bearer {token}")] if token else []
 
