@@ -19,14 +19,16 @@ def open_application(store_url: str, cluster_name: str, options: AccessOptions) 
     """Open a store, start its workers, and return their application.
 
     The end of a lifespan closes them, and the next lifespan opens them again. Without a lifespan, they run
-    until the process ends. Without `options.auth`, only clients on this machine get answers.
+    until the process ends. Without `options.auth`, only its own account and root get answers.
     Raises the errors of `access_policy_from_options`, StoreError and CorruptLog.
     """
     backend = _Backend(store_url, cluster_name, options)
     clusters, policy = backend.open()
     app = create_app(clusters, options.allowed_hosts, policy)
     if options.auth is None:
-        app.add_middleware(LocalClientGuard)
+        app.add_middleware(
+            LocalClientGuard, remedy="to let others in, give create_app an `auth`, with a value of --auth"
+        )
     app.router.lifespan_context = backend.lifespan
     return app
 

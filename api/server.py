@@ -15,12 +15,14 @@ import uvicorn
 import uvloop
 
 from ganger.api.access import AccessPolicy
-from ganger.api.app import create_app
+from ganger.api.app import Application, create_app
+from ganger.api.auth.address_token import AddressTokenGuard
 from ganger.api.auth.policy_setup import access_policy_from_options, check_tls, require_auth_if_exposed
 from ganger.api.auth.server_options import ServerOptions
 from ganger.api.clusters import Clusters
 from ganger.api.idle_connections import limited_http_protocol
 from ganger.api.listening import listener_url, open_listener
+from ganger.api.local_clients import LocalClientGuard
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
 from ganger.record.progress import RecorderProgress
@@ -42,12 +44,16 @@ log = logging.getLogger("ganger.server")
 
 
 class Endpoint(NamedTuple):
-    """Where a server listens, and who may use it. Its pages show `title` in place of the cluster's name."""
+    """Where a server listens, and who may use it. Its pages show `title` in place of the cluster's name.
+
+    With an `address_token`, that token decides who gets answers, and not the owner of a connection.
+    """
 
     options: ServerOptions
     listener: socket.socket
     policy: AccessPolicy
     title: str = ""
+    address_token: str | None = None
 
 
 @contextmanager
@@ -131,7 +137,7 @@ class _Server(uvicorn.Server):
         self._signals = signals
         super().__init__(
             uvicorn.Config(
-                create_app(clusters, options.allowed_hosts, endpoint.policy, endpoint.title),
+                _create_guarded_app(clusters, endpoint),
                 ssl_certfile=options.tls_cert,
                 ssl_keyfile=options.tls_key,
                 http=limited_http_protocol(),
@@ -152,6 +158,15 @@ class _Server(uvicorn.Server):
         self._clusters.end_watches()
         self._clusters.searches.stop()
         await super().shutdown(sockets)
+
+
+def _create_guarded_app(clusters: Clusters, endpoint: Endpoint) -> Application:
+    app = create_app(clusters, endpoint.options.allowed_hosts, endpoint.policy, endpoint.title)
+    if endpoint.address_token is not None:
+        app.add_middleware(AddressTokenGuard, token=endpoint.address_token)
+    elif endpoint.options.auth is None:
+        app.add_middleware(LocalClientGuard, remedy="to let others in, run `ganger serve` with --auth")
+    return app
 
 
 def _raise_open_file_limit() -> None:

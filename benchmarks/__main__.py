@@ -32,6 +32,7 @@ MODULES = {
     "kube": ("P20", "P21", "P24"),
     "audit": ("P25",),
     "clusters": ("P27",),
+    "new_connections": ("P270", "P271"),
     "mixed_load": ("P250", "P251"),
     "startup": ("P28", "P29", "P120"),
     "pages": ("P30", "P31", "P86", "P87"),

@@ -25,10 +25,13 @@ def scratch_store(*, durable: bool = True) -> Iterator[Store]:
 
 
 @contextmanager
-def serving(store: str, *options: str, cluster: str = "default") -> Iterator[tuple[int, int]]:
-    """A running `ganger serve`: its process and its port."""
+def serving(
+    store: str, *options: str, cluster: str = "default", program: str | None = None
+) -> Iterator[tuple[int, int]]:
+    """A running `ganger serve`: its process and its port. `program` names another installed ganger."""
     where = "--store", store, "--cluster", cluster
-    command = [sys.executable, "-c", GANGER, *where, "serve", "--port", "0", *options]
+    ganger = [sys.executable, "-c", GANGER] if program is None else [program]
+    command = [*ganger, *where, "serve", "--port", "0", *options]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
         try:
             assert server.stderr is not None

@@ -33,7 +33,7 @@ def create_app(
     as GANGER_STORE; `context` and `kubeconfig` default as for kubectl.
 
     `auth` is "kubernetes", the path of a file of tokens, or "none". A call that names its `store` can leave
-    it out, and then only clients on this machine get answers.
+    it out, and then only the server's own account and root get answers, on this machine.
     """
     auth = _read_text(auth, "GANGER_AUTH")
     if auth is None and store is None:

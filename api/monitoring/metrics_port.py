@@ -17,6 +17,7 @@ from starlette.routing import Route
 
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.idle_connections import limited_http_protocol
+from ganger.api.local_clients import STRANGER_KEY
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics import DamageMetrics, metrics_reply
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
@@ -65,8 +66,12 @@ def metrics_app(
         blocked = [] if obstacle is None else [f"cannot bind ({obstacle.reason}): {obstacle.message}"]
         return blocked + recorder_readiness_problems(figures, now_s)
 
-    async def probe(check: Callable[[RecorderStats, float], list[str]], code: int, _: Request) -> Response:
+    async def probe(
+        check: Callable[[RecorderStats, float], list[str]], code: int, request: Request
+    ) -> Response:
         problems = "\n".join(f"[-]{problem}" for problem in check(progress.figures(), steady_s()))
+        if problems and STRANGER_KEY in request.scope:
+            problems = "[-]failed"
         return PlainTextResponse(problems, code) if problems else PlainTextResponse("ok")
 
     return Starlette(
@@ -86,6 +91,7 @@ def serve_in_thread(app: Starlette, listener: socket.socket) -> Iterator[None]:
         http=limited_http_protocol(),
         log_config=None,
         access_log=False,
+        proxy_headers=False,
         lifespan="off",
         server_header=False,
         timeout_graceful_shutdown=1,

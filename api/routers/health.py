@@ -8,6 +8,7 @@ from fastapi.responses import PlainTextResponse, Response
 from ganger.api.access import access_policy_of, user_access_of
 from ganger.api.clusters import AllClusters, Clusters
 from ganger.api.errors import log
+from ganger.api.local_clients import STRANGER_KEY
 from ganger.api.monitoring.metrics import metrics_reply
 from ganger.store.errors import StoreUpgraded
 from ganger.worker.pool import describe_worker
@@ -66,9 +67,10 @@ def _ended_worker_errors(clusters: Clusters) -> list[str]:
 def _probe_response(request: Request, failed: Sequence[str], code: int) -> Response:
     """Respond to a probe with `ok` or the errors.
 
-    A probe carries no token, so a server that requires tokens only logs the details.
+    A probe carries no token, so a server that requires tokens only logs the details. So does a server
+    without tokens if another account asks.
     """
-    if failed and access_policy_of(request).authority is not None:
+    if failed and (access_policy_of(request).authority is not None or STRANGER_KEY in request.scope):
         log.warning("%s: %s", request.scope["path"], "; ".join(failed))
         return PlainTextResponse("[-]failed: see the server's log", status_code=code)
     if failed:

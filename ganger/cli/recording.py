@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
+from ipaddress import ip_address
 from threading import Event
 from typing import Final, Protocol, runtime_checkable
 
@@ -68,13 +69,23 @@ def run_recorder_thread(
 
 @contextmanager
 def serve_metrics(
-    cluster: Cluster, follower: RecorderOrScheduler, host: str, port: int | None, *, names_namespaces: bool
+    cluster: Cluster,
+    follower: RecorderOrScheduler,
+    host: str,
+    port: int | None,
+    *,
+    names_namespaces: bool,
+    admits_all_accounts: bool,
 ) -> Iterator[None]:
-    """Serve metrics and probes during the context, if there is a `port`. Raises CannotListen."""
+    """Serve metrics and probes during the context, if there is a `port`. Raises CannotListen.
+
+    On a loopback address, the metrics are for this account and root, unless `admits_all_accounts`.
+    """
     if port is None:
         yield
         return
     from ganger.api.listening import listener_url, open_listener
+    from ganger.api.local_clients import LocalClientGuard
     from ganger.api.monitoring.job_metrics import JobMetrics
     from ganger.api.monitoring.metrics_port import metrics_app, serve_in_thread
     from ganger.store.background_verifier import BackgroundVerifier
@@ -91,14 +102,12 @@ def serve_metrics(
         verifier=verifier,
     )
     verifier.start()
-    with (
-        closing(verifier),
-        open_listener(host, port) as listener,
-        closing(HealthChecker(verifier.refresh_marks)),
-        serve_in_thread(app, listener),
-    ):
-        print_note(f"metrics at {listener_url(listener)}/metrics")
-        yield
+    with closing(verifier), open_listener(host, port) as listener:
+        if ip_address(listener.getsockname()[0]).is_loopback and not admits_all_accounts:
+            app.add_middleware(LocalClientGuard, remedy="to let others in, give --auth none")
+        with closing(HealthChecker(verifier.refresh_marks)), serve_in_thread(app, listener):
+            print_note(f"metrics at {listener_url(listener)}/metrics")
+            yield
 
 
 @contextmanager

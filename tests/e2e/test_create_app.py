@@ -3,6 +3,7 @@
 import subprocess
 import sys
 
+import httpx2
 import pytest
 from fastapi.testclient import TestClient
 
@@ -10,6 +11,7 @@ from ganger import GangerError
 from ganger.asgi import create_app
 from ganger.testing import group, node, pod
 from support.running.api_world import NODES, PODS
+from support.running.threaded_server import listening
 from support.running.tokens import bearer, write_tokens
 
 GROUPS = "/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups"
@@ -78,7 +80,7 @@ def test_arguments_come_before_the_environment(store, tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("auth", "server", "address", "status"),
     [
-        pytest.param(None, "127.0.0.1", "127.0.0.1", 200, id="loopback"),
+        pytest.param(None, "localhost", "127.0.0.1", 200, id="in this process"),
         pytest.param(None, "192.0.2.1", "192.0.2.2", 403, id="another machine"),
         pytest.param(None, "192.0.2.1", "127.0.0.1", 403, id="a forwarded address"),
         pytest.param(None, "127.0.0.1", "192.0.2.2", 403, id="behind a proxy"),
@@ -92,7 +94,9 @@ def test_without_auth_only_this_machine_gets_answers(auth, server, address, stat
 
 
 def test_the_host_name_of_the_test_client_is_refused_on_a_real_connection(store):
-    with TestClient(create_app(store), base_url="http://127.0.0.1", client=("127.0.0.1", 50000)) as client:
+    app = create_app(store)
+    with TestClient(app), listening(app) as url, httpx2.Client(base_url=url, trust_env=False) as client:
+        assert client.get(PODS).status_code == 200
         assert client.get(PODS, headers={"Host": "testserver"}).status_code == 403
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from ganger.api.auth.server_options import ServerOptions
+from ganger.api.auth.server_options import NO_AUTH, ServerOptions
 from ganger.cli import options
 from ganger.cli.commands.serve import serve_options
 from ganger.cli.options import Command, RetentionParam
@@ -42,7 +42,8 @@ _OPTIONS = (
         "--metrics-port",
         type=options.WholeNumber(0, 65535),
         metavar="PORT",
-        help="Serve /metrics, /livez and /readyz on this port, without a token.",
+        help="Serve /metrics, /livez and /readyz on this port, without a token. On a loopback address, other "
+        "accounts get /metrics only with `--auth none`.",
     ),
     click.option(
         "--metrics-host",
@@ -54,8 +55,8 @@ _OPTIONS = (
     click.option(
         "--metrics-namespaces",
         is_flag=True,
-        help="Show the namespaces of waiting jobs on --metrics-port. Everyone who can reach the port sees "
-        "them.",
+        help="Show the namespaces of waiting jobs on --metrics-port. Everyone who can read the metrics "
+        "sees them.",
     ),
     click.option(
         "--retain",
@@ -98,8 +99,9 @@ def run_recorder_until_signal(
 
     The callback `begin` creates it; the callback `doing` returns the first words of the startup note.
     """
+    opens_metrics = metrics_port is not None and serving.auth == NO_AUTH
     if not serves:
-        _reject_options_needing_serve()
+        _reject_options_needing_serve(allows_auth=opens_metrics)
     elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
         raise click.UsageError(
             "kubectl's flags cannot be used with --serve: put these settings into a context of the kubeconfig"
@@ -136,7 +138,12 @@ def run_recorder_until_signal(
                 print_note(KEEP_ALL_WARNING)
             with (
                 serve_metrics(
-                    cluster, recorder, metrics_host, metrics_port, names_namespaces=metrics_namespaces
+                    cluster,
+                    recorder,
+                    metrics_host,
+                    metrics_port,
+                    names_namespaces=metrics_namespaces,
+                    admits_all_accounts=opens_metrics,
                 ),
                 nullcontext() if retain is None else prune_in_background(cluster, retain, print_note),
                 fill_caches_in_background(cluster.log.store, settings.cluster),
@@ -148,8 +155,10 @@ def run_recorder_until_signal(
                     ending.wait()
 
 
-def _reject_options_needing_serve() -> None:
+def _reject_options_needing_serve(*, allows_auth: bool) -> None:
     names = {field.name for field in fields(ServerOptions)} - {"context", "kubeconfig"}
+    if allows_auth:
+        names.remove("auth")
     for option in click.get_current_context().command.params:
         if option.name in names and options.is_option_given(option.name):
             raise click.UsageError(f"{option.opts[0]} needs --serve", click.get_current_context())

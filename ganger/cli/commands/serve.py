@@ -38,8 +38,8 @@ _OPTIONS = (
     click.option(
         "--auth",
         metavar="kubernetes|FILE|none",
-        help="Check tokens and permissions with Kubernetes, against a file, or not at all. Required unless "
-        "--host is a loopback address.",
+        help="Check tokens and permissions with Kubernetes, against a file, or not at all. Without it, "
+        "--host must be a loopback address, and on Linux only your account and root get answers.",
     ),
     click.option(
         "--token-audience",

@@ -1,6 +1,8 @@
 """`ganger ui`."""
 
 import logging
+import platform
+import secrets
 import time
 import webbrowser
 from collections.abc import Callable, Sequence
@@ -42,15 +44,17 @@ if TYPE_CHECKING:
 def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_browser: bool) -> None:
     """Open the web page of a store, or of a saved or running cluster.
 
-    The server is read-only, listens on 127.0.0.1 without a token, and runs until you interrupt it. It leaves
-    no file behind. If you may not read all namespaces, the page shows the namespace of the context. If you
-    may not watch Pods, it shows the cluster as it was at the start.
+    The server is read-only, listens on 127.0.0.1, and runs until you interrupt it. It answers only your
+    account and root; where the system cannot tell accounts apart, the address has a token. It leaves no file
+    behind. If you may not read all namespaces, the page shows the namespace of the context. If you may not
+    watch Pods, it shows the cluster as it was at the start.
     """
     observed = settings.observed
     if namespaces and (observed is None or observed.files):
         raise click.UsageError("-n is for a running cluster, not for a file or a store")
     if observed is None:
         _require_stored_cluster(settings)
+    from ganger.api.auth.address_token import TOKEN_PARAMETER
     from ganger.api.listening import listener_url
     from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
     from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
@@ -60,6 +64,8 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
     with signals_as_interrupt(), ExitStack() as opened:
         serving = ServerOptions(host="127.0.0.1", port=port, read_only=True)
         endpoint = opened.enter_context(bind_port_and_load_auth(serving, DEFAULT_CLUSTER))
+        if not _can_find_owner_of_browser():
+            endpoint = endpoint._replace(address_token=secrets.token_urlsafe())
         run: Callable[[], object]
         if observed is None:
             recorder, run = None, partial(serve, settings.store, settings.cluster, endpoint, worker=False)
@@ -89,11 +95,20 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
                     return
                 time.sleep(0.05)
         url = f"{listener_url(endpoint.listener)}/ui"
+        if endpoint.address_token is not None:
+            url += f"?{TOKEN_PARAMETER}={endpoint.address_token}"
         print(url, flush=True)
         if not no_browser:
             # Some browsers return only at their end.
             Thread(target=_open_browser, args=(url,), daemon=True).start()
         serve_until_shutdown(ending, run)
+
+
+def _can_find_owner_of_browser() -> bool:
+    from ganger.api.connection_owner import can_find_connection_owners
+
+    is_wsl = "microsoft" in platform.release().lower()  # there the browser runs on Windows
+    return not is_wsl and can_find_connection_owners()
 
 
 def _require_stored_cluster(settings: Settings) -> None:
