@@ -9,18 +9,18 @@ from pathlib import Path
 from setuptools import find_namespace_packages, setup
 from setuptools.command.build_py import build_py
 
-TOP_LEVEL = ("ganger", "ganger_testing")
+PACKAGE = "ganger"
 NOT_INSTALLED = ("examples",)
 
 found = sorted(path.parent.name for path in Path().glob("*/__init__.py"))
 folders = {
-    name if name in TOP_LEVEL else f"ganger.{name}": name for name in found if name not in NOT_INSTALLED
+    name if name == PACKAGE else f"{PACKAGE}.{name}": name for name in found if name not in NOT_INSTALLED
 }
-links = [f"{name}{below}" for name in found if name not in TOP_LEVEL for below in ("", ".*")]
+links = [f"{name}{below}" for name in found if name != PACKAGE for below in ("", ".*")]
 subpackages = [
     f"{package}.{name}"
     for package, folder in folders.items()
-    for name in find_namespace_packages(folder, exclude=links if package == "ganger" else ())
+    for name in find_namespace_packages(folder, exclude=links if package == PACKAGE else ())
 ]
 
 
@@ -28,9 +28,8 @@ class CleanBuild(build_py):
     """Removes what an earlier build in this clone has left: an old package would hide a new module."""
 
     def run(self) -> None:
-        for name in TOP_LEVEL:
-            if (earlier := Path(self.build_lib, name)).is_dir():
-                shutil.rmtree(earlier)
+        if (earlier := Path(self.build_lib, PACKAGE)).is_dir():
+            shutil.rmtree(earlier)
         super().run()
 
 

@@ -57,9 +57,6 @@ from ganger.why.waiting.overview_items import UnstartedJobs
 EVENT: Final = Envelope.__name__
 """The name of the union of all events."""
 
-_DEPRECATED: Final = "Deprecated:"
-"""Begins the docstring of a field that only remains for old programs."""
-
 _SHARED: Final = "EnvelopeFields"
 _HIDDEN: Final = "HiddenPayload"
 _HIDDEN_SCHEMA: Final = {
@@ -140,10 +137,7 @@ def described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
             continue
         for field in part.fields:
             if field.name in texts:
-                described = schema["properties"][field.encode_name]
-                described["description"] = texts[field.name]
-                if texts[field.name].startswith(_DEPRECATED):
-                    described["deprecated"] = True
+                schema["properties"][field.encode_name]["description"] = texts[field.name]
     return schemas
 
 

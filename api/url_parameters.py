@@ -27,8 +27,8 @@ MAX_INT64 = 2**63 - 1
 """The largest number in Kubernetes' API."""
 
 At = Annotated[str | None, Query(description=AT_HELP)]
-From = Annotated[str | None, Query(alias="from", description="the same as `since`", deprecated=True)]
-To = Annotated[str | None, Query(description="the same as `until`", deprecated=True)]
+From = Annotated[str | None, Query(alias="from", description="the same as `since`")]
+To = Annotated[str | None, Query(description="the same as `until`")]
 Position = Annotated[int, Path(ge=0, description="a position of the event log")]
 
 

@@ -144,7 +144,6 @@ class _QueueCollector(Collector):
             "Pending single Pods and roots of group trees, by queue state",
             labels=["cluster", "queue", "type"],
         )
-        former = GaugeMetricFamily("scheduler_pending_entities", f"The earlier name of {entities.name}")
         cache = GaugeMetricFamily("scheduler_cache_size", "Nodes and Pods", labels=["cluster", "type"])
         position = GaugeMetricFamily(
             "ganger_log_position", "Position of the newest event", labels=["cluster"]
@@ -164,8 +163,7 @@ class _QueueCollector(Collector):
                 pods.add_metric([name, lane], waiting[lane, "pods"])
                 for kind in ("pod", "podgroup"):
                     entities.add_metric([name, lane, kind], waiting[lane, kind])
-        former.samples = [sample._replace(name=former.name) for sample in entities.samples]
-        yield from (pods, entities, former, cache, position)
+        yield from (pods, entities, cache, position)
         build = GaugeMetricFamily("ganger_build_info", "The version of ganger", labels=["version"])
         build.add_metric([VERSION], 1)
         yield build

@@ -230,9 +230,9 @@ def _unstarted_job_row(job: UnstartedJob, now: int) -> _JobListRow:
     return _JobListRow(
         job.job,
         age,
-        job.cards or 0,
+        job.exact_gpus or 0,
         job.findings[0],
-        job.outlook or Outlook.UNKNOWN,
+        job.outlook,
         gpus_in_use=job.gpus_in_use or 0,
         waiting_gpus=job.waiting_gpus or 0,
     )

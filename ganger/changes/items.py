@@ -130,5 +130,5 @@ class Changes(ChangesPart, frozen=True, kw_only=True):
     """A sentence for each part that was not examined, as after a deadline. It may hide further harm."""
     notes: tuple[str, ...] = ()
     """Sentences about the answer's limits that hide no harm, such as changes that were recorded late."""
-    progress: SearchProgress | None = None
+    progress: SearchProgress | None
     """Set if a server goes on with the search. Ask again within a minute to get the whole answer."""

@@ -428,6 +428,7 @@ def _build_answer(
         is_cut_short=search.was_cut_short,
         unexamined=(*search.unexamined(), *unrecorded_parts(period)),
         notes=(*search.notes(lists_all=all_notes), *notes_on(period)),
+        progress=None,
     )
 
 

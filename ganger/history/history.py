@@ -36,7 +36,7 @@ from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.history.gaps import gaps_to_report
-from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
+from ganger.history.updates import ObjectVersions, earlier_events_in, sole_writer
 from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.interpreting.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
 from ganger.store.chain import StoredEvent
@@ -117,19 +117,15 @@ def to_history_entries(
     subject: str,
     event_at: Callable[[int], Event],
     cluster: Cluster | None = None,
-    earlier: EarlierEvents | None = None,
 ) -> Iterator[HistoryEntry]:
     """Convert stored log events to the history entries of one object.
 
     Repeats of the same verdict by another scheduler are dropped, and so are changes of status counters. The
     callback `event_at` reads the event at a log position. `cluster` is used to look up preemptors, the
-    reasons of a gang's members, and the object's version before `events`. Without a cluster, `earlier` finds
-    that version.
+    reasons of a gang's members, and the object's version before `events`.
     """
     findings_at = cache(lambda position: require_attempt_payload(event_at(position)))
-    versions = ObjectVersions(
-        subject, earlier if cluster is None else partial(earlier_events_in, cluster.log)
-    )
+    versions = ObjectVersions(subject, None if cluster is None else partial(earlier_events_in, cluster.log))
     last_verdicts: dict[tuple[str, str], tuple[str, str]] = {}
     changes = None
     for stored in events:

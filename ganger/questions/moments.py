@@ -39,15 +39,14 @@ _END_OF_LEAP_YEAR = datetime(2000, 12, 31, tzinfo=UTC)
 def normalize_moment(text: str) -> str:
     """Check the form of a moment, and write an age as stores and servers accept it. Raises ValueError."""
     if (seconds := parse_seconds_ago(text)) is not None:
-        return f"-{seconds}s"
+        return f"{seconds}s"
     try:
         is_time = parse_human_time(text, _END_OF_LEAP_YEAR, UTC) is not None
     except ValueError as error:
         raise ValueError(f"{text!r}: {error}") from error
     if not is_time and STORE_MOMENT_PATTERN.fullmatch(text) is None:
         raise ValueError(f"{text!r} must be {MOMENT_FORMS_TEXT}")
-    # Servers of earlier releases take an age only with its minus.
-    return f"-{text.removeprefix('-')}" if AGE.fullmatch(text) else text
+    return text
 
 
 def parse_moment_option(

@@ -18,7 +18,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, guessed_gpu_shares_note
 from ganger.interpreting.findings.stops import StopCause
-from ganger.interpreting.gpus.cards import CARD, ceil_to_cards, to_card_count
+from ganger.interpreting.gpus.cards import CARD, to_card_count
 from ganger.report.idle_gpus import idle_gpu_time_while_jobs_wait
 from ganger.report.rows import GpuPeriod, JobRow, NodeHealth, Projection, capacity_steps_with_periods
 from ganger.report.totals import (
@@ -283,7 +283,6 @@ def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
         namespace=job.namespace,
         kind=job.kind,
         queue=job.queue or None,
-        gpus=ceil_to_cards(job.gpus),
         created=rfc3339(job.created),
         started=None if job.known_start is None else rfc3339(job.known_start),
         ended=None if job.ended is None else rfc3339(job.ended),

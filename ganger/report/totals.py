@@ -1,5 +1,6 @@
 """The content of a report: the JSON of `ganger report`. Hours have six decimals, and seconds have three."""
 
+import math
 from collections.abc import Sequence
 from typing import Final, TypeAlias
 
@@ -130,8 +131,6 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The kind of the job. Only with `by=job`."""
     queue: str | UnsetType | None = UNSET
     """The queue of the job, or None if it has no queue. Only with `by=job`."""
-    gpus: int | UnsetType = UNSET
-    """Deprecated: read `exactGpus`. This is that number, rounded up. Only with `by=job`."""
     created: str | UnsetType = UNSET
     """When the job was created, in RFC 3339. Only with `by=job`."""
     started: str | UnsetType | None = UNSET
@@ -180,7 +179,7 @@ class StopsInWindow(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """How many further stops may have been in the window. Only a counter shows them."""
 
 
-class Report(msgspec.Struct, frozen=True, rename="camel"):
+class Report(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Who used the GPUs in a window of time, and how long jobs waited."""
 
     since: str
@@ -203,7 +202,7 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
     has lost changes of Pods in a gap."""
     allocated_before_start_at_least: bool = False
     """True if `allocatedBeforeStart` leaves out a job whose first start is unknown."""
-    stops_in_window: tuple[StopsInWindow, ...] = ()
+    stops_in_window: tuple[StopsInWindow, ...]
     """The stops in the window by cause, the most frequent first. They include those of older jobs."""
 
     def rows(self) -> list[dict[str, str | float | None]]:
@@ -214,12 +213,19 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
 def _flat_row(group: ReportGroup) -> dict[str, str | float | None]:
     counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
     values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
-    more = {name: getattr(group, name) for names in _MORE_COLUMNS.values() for name in names}
+    more = {name: _column_value(group, name) for names in _MORE_COLUMNS.values() for name in names}
     row = dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}
     for name in _STOP_COLUMNS:
         cause = CAUSE_COLUMNS.get(name)
         row[name] = getattr(group, name) if cause is None else group.stops_by_cause.get(cause, 0)
     return row
+
+
+def _column_value(group: ReportGroup, column: str) -> str | float | UnsetType | None:
+    if column == "gpus":  # only the CSV has this column, where the later columns depend on its place
+        return UNSET if group.exact_gpus is UNSET else math.ceil(group.exact_gpus)
+    value: str | float | UnsetType | None = getattr(group, column)
+    return value
 
 
 # How `report` and `plan` sum up waits, and group jobs by size.

@@ -1,4 +1,4 @@
-"""The one answer to "would all submitted jobs start?", also from the reply of an older server."""
+"""The one answer to "would all submitted jobs start?"."""
 
 from collections.abc import Sequence
 

@@ -166,7 +166,7 @@ def test_gang_pod_has_advice_in_history_and_both_verdicts_in_why(record: Advisin
     *_, last = object_history(record.cluster, POD, "default/g-1")
     assert last.summary.startswith("ganger finds: minCount (3) cannot be satisfied")
     told = why(record.cluster, POD, "default/g-1", level=0)
-    assert (told.summary, told.agrees, bool(told.finding)) == (NO_CPU, True, True)
+    assert (told.summary, told.agrees, bool(told.findings[0].text)) == (NO_CPU, True, True)
 
 
 @pytest.mark.parametrize(

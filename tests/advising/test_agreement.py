@@ -38,7 +38,7 @@ def test_why_never_disagrees_with_a_recorded_scheduler_refusal(path: Path, tmp_p
             kind, _, key = said.subject.partition("/")
             told = why(cluster, kind_named(kind), key, position=position, level=0)
             if told.agrees is False:
-                disagreements.append((position, said.message, told.finding))
+                disagreements.append((position, said.message, told.findings[0].text))
     assert disagreements == []
 
 
@@ -52,7 +52,7 @@ def test_why_shows_scheduler_message_and_own_finding_for_refused_pods(tmp_path: 
                 told = why(cluster, POD, real.pod, level=0)
             assert told.scheduler is not None
             assert told.scheduler.message == real.message
-            assert told.finding, real
+            assert told.findings[0].text, real
             assert told.agrees or (told.agrees is None and not causes_in_messages([real.message])), real
             agreed += bool(told.agrees)
             count += 1

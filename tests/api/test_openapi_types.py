@@ -207,16 +207,8 @@ def test_no_model_takes_the_name_of_another_schema() -> None:
 # Descriptions
 
 
-def test_what_only_remains_for_old_programs_is_deprecated(document: Json) -> None:
-    fields = {
-        f"{name}.{field}"
-        for name, schema in document["components"]["schemas"].items()
-        for field, described in schema.get("properties", {}).items()
-        if described.get("deprecated")
-    }
-    assert fields == {"Explanation.finding", "Loss.gpus", "ReportGroup.gpus", "UnstartedJob.gpus"}
-    parameters = document["paths"][f"{GANGER_V1}/diff"]["get"]["parameters"]
-    assert [each["name"] for each in parameters if each.get("deprecated")] == ["from", "to"]
+def test_no_field_or_parameter_is_deprecated(document: Json) -> None:
+    assert [each for each in _objects_in(document) if each.get("deprecated") is True] == []
 
 
 def _objects_in(value: Any) -> Iterator[Json]:

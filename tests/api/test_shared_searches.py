@@ -1,6 +1,5 @@
 """A server finishes `changes`: a search goes on between the requests that share it."""
 
-import math
 from concurrent.futures import ThreadPoolExecutor
 from html import unescape
 from re import search as find
@@ -349,10 +348,3 @@ def test_client_asks_again_until_the_answer_is_whole(api, held):
     assert client.changes({}, 0, on_progress).is_cut_short
     answer = client.changes({}, 100, on_progress)
     assert (steps, answer.progress, answer.unexamined) == (["last things"], None, ())
-
-
-def test_client_gives_an_earlier_server_its_longest_deadline(api, held):
-    held.holds = False
-    client = ClientOf(lambda query: list_changes(api.served.cluster, deadline=float(query["deadline"])))
-    assert client.changes({}, math.inf, pytest.fail).unexamined == ()
-    assert client.sent == [{"deadline": "0.000"}, {"deadline": "50.000"}]

@@ -132,7 +132,7 @@ def test_record_stores_kind_declarations_and_updates_them_on_restart(ganger, ser
         wait_for(lambda: explains_custom_job(ganger("why", "elasticjob/wren")))
         recorder.stop()
         (row,) = json.loads(ganger("report", "--by", "job", "-o", "json").out)["groups"]
-        assert (row["kind"], row["name"], row["gpus"]) == ("ElasticJob", "wren", 16)
+        assert (row["kind"], row["name"], row["exactGpus"]) == ("ElasticJob", "wren", 16)
         assert ganger("replay").code == 0
         assert SECRET not in ganger("log", "export").out
         assert "lastic" not in ganger("log", "export", "--redact").out

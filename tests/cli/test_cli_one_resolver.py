@@ -136,13 +136,3 @@ def test_names_of_other_tenants_change_no_answer(ganger, api, server, folder, mo
     monkeypatch.setenv("GANGER_TOKEN", bearer("ada")["Authorization"].removeprefix("Bearer "))
     assert explained_subject(ganger("why", "twin", "-o", "json", "--server", server)) == "PodGroup/ml/twin"
     assert 'in the namespace "far"' in ganger.error("why", "far/secret", "--server", server)
-
-
-def test_server_without_the_route_still_takes_a_name_with_its_kind(ganger, api):
-    async def earlier_release(scope, receive, send):
-        await api.app(scope | {"path": scope["path"].replace("/find", "/nothing")}, receive, send)
-
-    with listening(earlier_release) as url:
-        answer = ganger("why", "pg/bert", "-n", "ml", "-o", "json", "--server", url)
-        assert explained_subject(answer) == "PodGroup/ml/bert"
-        assert "give KIND/NAMESPACE/NAME" in ganger.error("why", "bert", "--server", url)

@@ -140,7 +140,7 @@ def test_export_interrupted_by_a_signal_leaves_no_partial_file(
     assert list(own.iterdir()) == []
 
 
-def test_server_without_the_export_route_is_reported_as_too_old(
+def test_server_without_the_export_route_names_its_version(
     ganger: Ganger, memory_cluster: MemoryCluster, folder: Path
 ) -> None:
     with application_of(memory_cluster) as app:
@@ -149,7 +149,9 @@ def test_server_without_the_export_route_is_reported_as_too_old(
             await app({**scope, "path": scope["path"].replace("/export", "/unknown")}, receive, send)
 
         with listening(older) as url:
-            assert "is too old to export" in ganger.error("log", "export", "log.jsonl", "--server", url)
+            assert "it has no route /ganger/v1/export" in ganger.error(
+                "log", "export", "log.jsonl", "--server", url
+            )
             unknown = ganger.error("--cluster", "lab", "log", "export", "log.jsonl", "--server", url)
     assert 'clusters "lab" not found' in unknown
     assert files_in(folder) == set()

@@ -12,7 +12,6 @@ import pytest
 
 from ganger.api.clusters import Clusters
 from ganger.cli.main import run
-from ganger.domain.errors import BadRequest
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.record.writer import RecordWriter
@@ -191,19 +190,3 @@ class TestAfterTheRecorderHasStopped:
         story = f"{source.url}/ganger/v1/namespaces/default/podgroups/g/history?view=story"
 
         assert httpx2.get(f"{story}&until=2999-01-01T00:00:00Z").json() == httpx2.get(story).json()
-
-    @pytest.mark.parametrize("options", [[], ["--since", "4"], ["--order", "newest", "--limit", "1"]])
-    def test_the_client_words_the_events_of_an_older_server(
-        self, source: Source, ganger: Ganger, monkeypatch: pytest.MonkeyPatch, options: list[str]
-    ) -> None:
-        def refuse(*_: object, **__: object) -> None:
-            raise BadRequest("view: Invalid value: \"entries\": Input should be 'story'")
-
-        words = ["history", source.job, *options, "-o", "json", "--server", source.url]
-        entries = json.loads(ganger.out(*words, "--type", "PodAdded", "--type", "PodGroupAdded"))
-        monkeypatch.setattr("ganger.api.routers.history.read_entry_page", refuse)
-
-        result = ganger(*words)
-
-        assert json.loads(result.out) == entries != []
-        assert "older release" in result.err

@@ -3,12 +3,10 @@
 import json
 from pathlib import Path
 
-import msgspec
 import pytest
 import yaml
 
 import ganger as library
-from ganger.cli.source.client import Client
 from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
 from support.objects.build import node, pod
 from support.running.threaded_server import serving
@@ -178,14 +176,3 @@ def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, memory_cluster):
         unknown = ask([MODEL], "--require-start", "--server", url)
     assert (*codes, unknown.code) == (0, 1, 2)
     assert unknown.out.startswith("Cannot tell whether Model default/owl")
-
-
-def test_require_start_understands_the_response_of_an_older_server(ask, memory_cluster, monkeypatch):
-    old = json.loads(ask([job(pods=3)], "-o", "json").out)
-    fields = ("kind", "namespace", "name", "starts", "findings")
-    old["submitted"] = [{name: each[name] for name in fields} for each in old["submitted"]]
-    monkeypatch.setattr(Client, "whatif", lambda *_: msgspec.convert(old, library.WhatIf))
-    with serving(memory_cluster) as url:
-        assert ask([job(pods=3)], "--require-start", "--server", url).code == 1
-        old["complete"] = False
-        assert ask([job(pods=3)], "--require-start", "--server", url).code == 2

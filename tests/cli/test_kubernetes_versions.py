@@ -57,7 +57,7 @@ def rules_of(name, evidence):
 
 def assert_verdict(answer, verdict, text):
     assert answer["verdict"] == verdict
-    assert text in f"{answer['finding']} {answer['note']}"
+    assert text in "; ".join((*(each["text"] for each in answer["findings"]), answer["note"]))
     assert answer["agrees"] is (True if verdict == "Unschedulable" else None)
 
 
@@ -208,8 +208,9 @@ def test_swap_and_pids_resources_do_not_block_scheduling(ganger):
 def test_why_cannot_tell_if_a_resource_slice_is_not_understood(ganger):
     answer = why(ganger, "-f", write_dump(read_dump("k138-counter-value-from")))
     assert answer["agrees"] is None
-    assert "cannot tell" in answer["finding"]
-    assert answer["finding"].endswith("ganger does not understand ResourceSlice b")
+    (doubt,) = (each["text"] for each in answer["findings"] if each["code"] == "scheduling.notJudged")
+    assert "cannot confirm" in doubt
+    assert doubt.endswith("ganger does not understand ResourceSlice b")
 
 
 @pytest.mark.parametrize(("own", "free"), [({}, "0.9"), ({"cpu": "5"}, "2.9")])
@@ -223,7 +224,7 @@ def test_node_cpu_used_by_dra_devices_is_counted_only_once(ganger, own, free):
     assert_verdict(
         why(ganger, "-f", write_dump(objects)),
         "Unschedulable",
-        f"it needs a node with 4 cpu free, and no eligible node has more than {free};",
+        f"it needs a node with 4 cpu free, and no eligible node will have more than {free};",
     )
 
 
@@ -237,7 +238,7 @@ def test_node_cpu_used_by_dra_devices_is_counted_only_once(ganger, own, free):
 )
 def test_empty_label_value_is_no_topology_domain_from_1_38_on(ganger, kubelets, finding):
     file = write_dump(with_kubelets(read_dump("k138-empty-topology"), *kubelets))
-    assert finding in why(ganger, "-f", file)["finding"]
+    assert finding in why(ganger, "-f", file)["findings"][0]["text"]
 
 
 @pytest.mark.parametrize(
@@ -256,7 +257,7 @@ def test_gt_and_lt_tolerations_compare_taint_values_as_numbers(ganger, operator,
     objects = read_dump("k135-toleration-gt")
     objects[0]["spec"]["taints"][0]["value"] = taint
     objects[1]["spec"]["tolerations"][0]["operator"] = operator
-    assert why(ganger, "-f", write_dump(objects))["finding"].endswith("1 Pod fits on n1") is fits
+    assert why(ganger, "-f", write_dump(objects))["findings"][0]["text"].endswith("1 Pod fits on n1") is fits
 
 
 @pytest.mark.parametrize(
@@ -284,7 +285,7 @@ def test_recording_switches_rules_after_a_kubernetes_upgrade(ganger, folder):
                 recorder.start()
                 recorder.wait_for_note(" kinds, 7 objects, ")
                 assert recorder.stop() == 0
-            assert finding in why(ganger)["finding"]
+            assert finding in why(ganger)["findings"][0]["text"]
     assert ganger("log", "verify").code == 0
 
 

@@ -106,6 +106,8 @@ def csv_table(schemas):
         field = schemas["ReportGroup"]["properties"].get(to_camel(column))
         if column in CAUSE_COLUMNS:
             field = {"type": "integer", "description": f"The stops with the cause `{CAUSE_COLUMNS[column]}`."}
+        elif column == "gpus":
+            field = {"type": "integer", "description": "`exact_gpus`, rounded up. Only with `by=job`."}
         elif field is None:
             _, figure, unit = column.split("_")
             field = schemas["WaitHours" if unit == "hours" else "WaitFigures"]["properties"][figure]

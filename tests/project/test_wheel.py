@@ -91,7 +91,7 @@ def test_other_folders_of_ganger_are_real_directories_not_symlinks() -> None:
     assert sorted(path.name for path in (REPO / "ganger").iterdir() if path.is_symlink()) == FOLDERS
 
 
-@pytest.mark.parametrize("folder", [*FOLDERS, "ganger", "ganger_testing"])
+@pytest.mark.parametrize("folder", [*FOLDERS, "ganger"])
 def test_wheel_contains_every_file_of_each_source_folder(folder: str, names: set[str]) -> None:
     package = "ganger/" if folder in FOLDERS else ""
     ours = {
@@ -105,7 +105,7 @@ def test_wheel_contains_every_file_of_each_source_folder(folder: str, names: set
 
 def test_wheel_has_only_our_packages_with_their_types(names: set[str]) -> None:
     top = {name.split("/")[0] for name in names}
-    assert {name for name in top if not name.endswith(".dist-info")} == {"ganger", "ganger_testing"}
+    assert {name for name in top if not name.endswith(".dist-info")} == {"ganger"}
     inside = {name.split("/")[1] for name in names if name.startswith("ganger/")}
     assert inside == {"__init__.py", "__main__.py", "asgi.py", "py.typed", *INSIDE}
 

@@ -228,7 +228,7 @@ def test_a_rebuilt_cache_of_a_real_record_has_the_same_jobs_and_nothing_false(sq
         for job, line in zip(rebuilt.values(), rows, strict=False):
             true = truth[job.namespace, job.kind, job.name, job.ended]
             gpus, created, state = line.split()[3:6]
-            assert gpus.startswith("~") or job.gpus == true.gpus
+            assert gpus.startswith("~") or job.exact_gpus == true.exact_gpus
             assert created.startswith("~") or created == true.created
             assert (state in ("waiting", "never")) == bool(job.not_started)
 

@@ -356,7 +356,7 @@ def test_why_reports_missing_claim_only_if_claims_could_be_listed(
             recording.until_pods("a", "disk", "gpu")
 
     for name in ("disk", "gpu"):
-        finding = why(cluster, POD, f"default/{name}").finding
+        finding = why(cluster, POD, f"default/{name}").findings[0].text
         assert ("typo" in finding, "cannot tell" in finding) == (allowed, not allowed), finding
     assert copy_state(cluster.state).listed == cluster.state.listed
 
@@ -392,7 +392,7 @@ def test_why_cannot_tell_for_unparsable_node_but_ignores_nonexistent_node(
     with recording.running():
         recording.until_pods("a", "large", "stray")
 
-    assert ("cannot tell" in why(recording.cluster, POD, "default/large").finding) is exists
+    assert ("cannot tell" in why(recording.cluster, POD, "default/large").findings[0].text) is exists
 
 
 @pytest.mark.slow

@@ -35,8 +35,17 @@ FOLDER = DATA / "releases"
 RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/ganger.db.gz"))
 each_release = pytest.mark.parametrize("release", RELEASES)
 
-REMOVED = ()
+REMOVED = (
+    r"metric scheduler_pending_entities .*",
+    r"field .*/why answer\.finding",
+    r"field .*\.loses\[\]\.gpus",
+    r"field GET /ganger/v1/why answer\.items\[\]\.gpus",
+    r"field GET /ganger/v1/report answer\.(groups\[\]|total)\.gpus",
+)
 """Patterns for the lines of the last release's `surface.txt` that are gone. Each has an upgrade step."""
+
+REMOVED_FIELDS = {".finding"}
+"""The fields that are gone from each of the last release's answers."""
 
 CHANGED: dict[str, set[str]] = {}
 """By command line, the fields that differ from the last release's answer. Each has an upgrade step."""
@@ -202,7 +211,7 @@ def test_commands_give_the_answers_of_the_last_release(ganger):
         code, out, err = ganger(*ask.split())
         assert code == then["code"], f"{ask}: {err}"
         # Snapshots of an earlier format are not used, so they are not compared.
-        changed = {".snapshots", *CHANGED.get(ask, ())}
+        changed = {".snapshots", *REMOVED_FIELDS, *CHANGED.get(ask, ())}
         differences = breaking_changes(then["json"], json.loads(out))
         found += [f"{ask}: {each}" for each in differences if each.partition(":")[0] not in changed]
     assert not found, "\n".join(found)

@@ -8,6 +8,7 @@ import pytest
 from ganger.domain.kube.kinds import kind_named
 from ganger.interpreting.describing.figures import VerdictKind
 from ganger.why.question import search_budget, why
+from support.questions.findings_text import findings_text
 from support.running.observed import observed, recorded
 
 
@@ -317,7 +318,7 @@ def test_why_gives_expected_verdict_and_finding_at_each_recorded_moment(
     assert moment.said in told.summary
     words = "" if told.scheduler is None else told.scheduler.message
     assert told.summary in (words, f"not admitted: {words}", f"not admitted to its queue: {words}")
-    assert [each for each in moment.facts if each not in told.finding] == []
+    assert [each for each in moment.facts if each not in findings_text(told)] == []
     assert told.agrees is moment.agrees
     assert bool(told.not_judged) is (moment.agrees is None and bool(moment.said) and told.admission is None)
 
@@ -358,7 +359,7 @@ def test_why_never_advises_removing_kueue_scheduling_gates(tmp_path: Path) -> No
             assert told.quorum is not None
             assert told.quorum.missing == ("1 Pod",)
             assert told.summary == "not admitted: 'ring' group has fewer runnable pods than expected"
-            assert "gate" not in f"{told.hold.text} {told.finding} {told.note} {told.summary}"
+            assert "gate" not in f"{told.hold.text} {findings_text(told)} {told.note} {told.summary}"
 
 
 @pytest.mark.parametrize(

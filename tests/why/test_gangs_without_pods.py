@@ -63,9 +63,9 @@ def _above(*values: str) -> Manifest:
 
 def _check_why(record: Advising, verdict: str, words: str = "") -> None:
     told = why(record.cluster, POD_GROUP, "default/g")
-    (status,) = (each.status for each in told.findings if each.code == Code.SCHEDULING_ROOM)
-    assert {Effect.CLEARED: ROOM, Effect.UNKNOWN: UNKNOWN}.get(status, NO_ROOM) == verdict
-    assert words in told.finding
+    (room,) = (each for each in told.findings if each.code == Code.SCHEDULING_ROOM)
+    assert {Effect.CLEARED: ROOM, Effect.UNKNOWN: UNKNOWN}.get(room.status, NO_ROOM) == verdict
+    assert words in room.text
 
 
 @pytest.mark.slow(one_in=3)
@@ -255,4 +255,4 @@ def test_why_and_whatif_survive_any_malformed_pod_set_field(way: tuple[Any, ...]
         held = whatif(cluster, lambda _: []).held
         assert len(held) == len(queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters)
         if not any(cluster.log.events_of_type("NotUnderstood")):
-            assert why(cluster, POD_GROUP, "default/g").finding
+            assert why(cluster, POD_GROUP, "default/g").findings[0].text

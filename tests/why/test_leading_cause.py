@@ -98,7 +98,10 @@ def test_gpus_excluded_by_pod_affinity_count_only_as_free_elsewhere():
 
 def test_the_flavor_that_has_set_a_selector_is_named():
     told = answer(named_case("admitted-to-flavor-without-nodes"), "Job/n33/train")
-    assert "Kueue has admitted it to flavor n33-h100, which sets the selector pool=n33-h100" in told.finding
+    assert (
+        "Kueue has admitted it to flavor n33-h100, which sets the selector pool=n33-h100"
+        in told.findings[0].text
+    )
 
 
 def test_an_admitted_workload_is_not_gated():

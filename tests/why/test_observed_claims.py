@@ -1,5 +1,6 @@
 """Volumes and devices of observed clusters: judged if they were read, and else `cannot tell`."""
 
+import re
 from collections.abc import Collection
 from copy import deepcopy
 from functools import cache
@@ -22,6 +23,7 @@ from ganger.why.question import why
 from support.objects import volumes
 from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
 from support.objects.devices import Manifest, allocated, claim
+from support.questions.findings_text import findings_text
 from support.running.observed import RECORDINGS, Change, added, observed, refused
 
 CLUSTER, THREE_FILES = ("cluster",), ("nodes", "pods", "others")
@@ -72,11 +74,13 @@ def test_why_cannot_tell_if_any_needed_volume_or_device_kind_is_unread(
             told = why(cluster, kind_named(kind), key)
             assert find_disagreements(cluster, limit=5).items == ()
         if without:
-            assert "cannot tell" in told.finding, without
-            assert f"kubectl get {','.join(kind_named(each).plural for each in without)} -A" in told.finding
+            assert re.search("cannot (tell|confirm)", findings_text(told)), without
+            assert f"kubectl get {','.join(kind_named(each).plural for each in without)} -A" in findings_text(
+                told
+            )
         else:
             assert (told.agrees, told.not_judged) == (True, ())
-            assert cause in f"{told.finding} {told.shapes[0].message}"
+            assert cause in f"{findings_text(told)} {told.shapes[0].message}"
 
 
 def test_gpu_shortage_is_reported_although_claims_were_not_read(tmp_path: Path) -> None:
@@ -85,7 +89,7 @@ def test_gpu_shortage_is_reported_although_claims_were_not_read(tmp_path: Path) 
     with observed(tmp_path, added(GPU_NODE[0], refused(wanted, said)), listed=True) as cluster:
         told = why(cluster, POD, "default/p")
     assert (told.agrees, told.not_judged) == (True, ())
-    assert "nvidia.com/gpu" in told.finding
+    assert "nvidia.com/gpu" in findings_text(told)
 
 
 @pytest.mark.parametrize("namespace", ["default", "other"])
@@ -105,7 +109,7 @@ def test_a_claim_is_missing_only_if_those_of_its_namespace_were_read(
         told = why(cluster, POD, "default/p")
     was_read = namespace == "default"
     assert told.verdict is (verdict if was_read else VerdictKind.PENDING)
-    assert ("typo" if was_read else "Save what was not read") in told.finding
+    assert ("typo" if was_read else "Save what was not read") in findings_text(told)
     assert bool(told.not_judged) is not was_read
 
 
@@ -114,7 +118,7 @@ def test_devices_are_not_free_because_their_claims_were_not_read(tmp_path: Path)
     with observed(
         tmp_path, added(*GPU_NODE, holder, created(claim("c")), gpu_user("p", "c")), listed=True
     ) as cluster:
-        assert "kubectl get resourceclaims -A" in why(cluster, POD, "default/p").finding
+        assert "kubectl get resourceclaims -A" in findings_text(why(cluster, POD, "default/p"))
 
 
 def test_max_volume_count_message_makes_why_ask_for_unread_csi_nodes(tmp_path: Path) -> None:
@@ -122,7 +126,7 @@ def test_max_volume_count_message_makes_why_ask_for_unread_csi_nodes(tmp_path: P
     with observed(
         tmp_path, added(GPU_NODE[0], delayed_class("disk"), created(disk_claim("c", "disk")), user)
     ) as cluster:
-        assert "kubectl get csinodes,volumeattachments -A" in why(cluster, POD, "default/p").finding
+        assert "kubectl get csinodes,volumeattachments -A" in findings_text(why(cluster, POD, "default/p"))
 
 
 @pytest.mark.parametrize(
@@ -208,8 +212,11 @@ def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, se
     )
     because = "disk.example.com (StorageClass disk) has not yet created a volume for PersistentVolumeClaim c"
     assert [each.because for each in waiting] == [because] * selected
-    assert "1 Pod fits on n1" in told.finding
-    assert all(each in told.finding for each in ("disk.example.com", "PersistentVolumeClaim c")) is selected
+    assert "1 Pod fits on n1" in findings_text(told)
+    assert (
+        all(each in findings_text(told) for each in ("disk.example.com", "PersistentVolumeClaim c"))
+        is selected
+    )
 
 
 def _at_the_limit(*others: Manifest) -> list[Change]:
@@ -229,7 +236,7 @@ def test_whatif_frees_volume_attachment_of_deleted_pod_but_not_unused_one(tmp_pa
         found = whatif(cluster, lambda fork: fork.delete([(POD, "default/old")], grace=0))
     assert found.still_waiting == found.not_judged == ()
     assert told.agrees
-    assert "has 2, but it needs 1 more" in told.finding
+    assert "has 2, but it needs 1 more" in findings_text(told)
     assert "no Pod on a1 uses 1 of its VolumeAttachments: csi-unused" in told.findings[0].clauses
 
 
@@ -240,7 +247,7 @@ def test_attach_limit_reached_by_in_tree_volumes_gives_cannot_tell(tmp_path: Pat
         text = str(render_whatif(whatif(cluster, lambda fork: fork.apply([volumes.local_class()]))))
     assert "Cannot tell whether Pod/default/p would start" in text
     assert (told.agrees, told.not_judged) == (None, ("volumes",))
-    assert "cannot tell" in told.finding
+    assert "cannot confirm" in findings_text(told)
 
 
 def test_later_objects_of_a_dump_do_not_make_a_refused_gang_active(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.why.question import search_budget, why
 from support.objects.build import group, node, pod
+from support.questions.findings_text import findings_text
 from support.running.observed import added, observed, refused
 
 UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
@@ -61,13 +62,13 @@ def test_unmodelled_scheduler_reason_is_reported_as_probable_cause(asked: str, t
     kind, _, name = asked.partition("/")
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, kind_named(kind), f"default/{name}")
-    assert "cannot tell" in told.finding
+    assert "cannot confirm" in findings_text(told)
     for fact in (
         "1 Pod fits on a",
         ELSEWHERE,
         "get persistentvolumeclaims,persistentvolumes,storageclasses -A",
     ):
-        assert fact in told.finding
+        assert fact in findings_text(told)
     assert told.cause is not None
     assert (told.cause.kind, told.cause.text) == (CauseKind.VOLUMES, f"probably its volumes: {ELSEWHERE}")
     assert (told.agrees, told.not_judged) == (None, ("volumes",))

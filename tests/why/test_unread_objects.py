@@ -10,6 +10,7 @@ from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.why.answer.explanation import Explanation
 from ganger.why.question import why
 from support.objects.build import node, pod
+from support.questions.findings_text import findings_text
 from support.running.observed import RECORDINGS, Change, added, observed, read_changes
 
 LACKS_GPUS = read_changes(RECORDINGS / "gang-lacks-gpus.jsonl")
@@ -35,8 +36,8 @@ def _explained(
 def test_why_answers_cannot_tell_if_no_node_was_read(listed: bool, kind: Kind, tmp_path: Path) -> None:
     told = _explained(tmp_path, lambda change: change["object"]["kind"] == "Node", listed=listed, kind=kind)
     assert told.scheduler is not None
-    assert "cannot tell" in told.finding
-    assert "no Node was read. Save them with `kubectl get nodes" in told.finding
+    assert "cannot confirm" in findings_text(told)
+    assert "no Node was read. Save them with `kubectl get nodes" in findings_text(told)
     assert (told.agrees, told.not_judged) == (None, ("unreadNodes",))
     assert (told.cause, told.proof, told.shapes) == (None, None, ())
     assert [(each.kind, each.proved) for each in told.would_help] == [("readWarning", False)]
@@ -45,8 +46,8 @@ def test_why_answers_cannot_tell_if_no_node_was_read(listed: bool, kind: Kind, t
 def test_why_answers_cannot_tell_if_pod_group_was_not_read(tmp_path: Path) -> None:
     told = _explained(tmp_path, lambda change: change["object"]["kind"] == "PodGroup", listed=True, kind=POD)
     assert told.scheduler is not None
-    assert "cannot tell" in told.finding
-    assert "PodGroup default/llm was not read" in told.finding
+    assert "cannot confirm" in findings_text(told)
+    assert "PodGroup default/llm was not read" in findings_text(told)
     assert told.agrees is None
 
 
@@ -55,5 +56,5 @@ def test_why_notes_that_unread_pods_of_other_namespaces_may_use_capacity(tmp_pat
     changes = added(node("n1", gpu=2), {**pod("web", gpu=1), "status": {"conditions": [refused]}})
     with observed(tmp_path, changes, listed=True) as cluster:
         told = why(cluster, POD, "default/web")
-    assert "the Pods of other namespaces, which were not read, may decide" in told.finding
+    assert "the Pods of other namespaces, which were not read, may decide" in findings_text(told)
     assert told.agrees is None

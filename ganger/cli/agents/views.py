@@ -90,8 +90,6 @@ def _stop_sentences(explanation: Explanation) -> list[str]:
 
 
 def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
-    if waits_or_may_not_run(explanation) and not explanation.findings:
-        yield "The server gave no findings. It may run an earlier release"
     if waits_or_may_not_run(explanation) and not explanation.would_help:
         yield f"Would help: {no_remedy_message(explanation)}"
     elif explanation.would_help_cut_off:

@@ -1,7 +1,6 @@
 """An HTTP client for `ganger serve`."""
 
 import json
-import math
 import os
 import re
 import ssl
@@ -20,6 +19,7 @@ from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPa
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.changes.items import Changes, SearchProgress
 from ganger.cli.errors import FromServer
+from ganger.cli.source.version_mismatch import describe_lack, describe_mismatch, parse_server_version
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.url_masking import mask_secrets
@@ -40,7 +40,6 @@ from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, r
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
 from ganger.whatif.answer import WhatIf
 from ganger.why.answer.explanation import Explanation
-from ganger.why.answer.headline import with_headline
 from ganger.why.waiting.overview_items import UnstartedJobs
 
 TIMEOUT_S = 60
@@ -50,7 +49,7 @@ REJECTIONS_PER_PAGE = 1000
 
 _PROGRESS_INTERVAL_S = 2
 _API_PREFIX = "/ganger/v1"
-_TIME_FIELDS = ("at", "since", "until", "from", "to")
+_TIME_FIELDS = ("at", "since", "until")
 _JSON = "application/json"
 _TABLE = f"{_JSON};as=Table;v=v1;g=meta.k8s.io"
 _WARNING = re.compile(r'\d{3} \S+ "((?:[^"\\]|\\.)*)"')
@@ -104,15 +103,28 @@ class Client:
         Raises FromServer for a refusal, CannotDo if there is no valid answer.
         """
         body = None if document is None else msgspec.json.encode(document)
+        answer = self._fetch(method, path, query, body, accept)
+        try:
+            return msgspec.json.decode(answer, type=kind)
+        except msgspec.ValidationError as error:
+            raise self._mismatch_error(f"its answer to {path} does not fit ({error})") from error
+        except msgspec.DecodeError as error:
+            raise CannotDo(f"{self.who} gave an unexpected answer to {path}: {error}") from error
+
+    def _fetch(self, method: str, path: str, query: Query, body: bytes | None, accept: str) -> bytes:
         with (
             self._open_response(method, path, query, body, accept) as response,
             self._wrap_connection_errors(),
         ):
-            answer = read_body(response)
+            return read_body(response)
+
+    def _mismatch_error(self, difference: str) -> CannotDo:
+        """Return the error for a route or a field that the server lacks. It names both versions."""
         try:
-            return msgspec.json.decode(answer, type=kind)
-        except msgspec.DecodeError as error:
-            raise CannotDo(f"{self.who} gave an unexpected answer to {path}: {error}") from error
+            version = parse_server_version(self._fetch("GET", "/version", {}, None, _JSON))
+        except FromServer:
+            version = None
+        return CannotDo(describe_mismatch(self.who, version, difference))
 
     @contextmanager
     def _open_response(
@@ -143,7 +155,10 @@ class Client:
                 or not retry_after.isdecimal()
                 or int(retry_after) > retry_left_s
             ):
-                raise _error_from_response(response, content)
+                refusal = _error_from_response(response, content)
+                if path.startswith(_API_PREFIX) and (lack := describe_lack(refusal, path)):
+                    raise self._mismatch_error(lack) from refusal
+                raise refusal
             time.sleep(int(retry_after))
             retry_left_s -= max(int(retry_after), 1)
 
@@ -156,14 +171,8 @@ class Client:
         return resolved
 
     def _read_clock(self) -> datetime:
-        """Return the time of the server's cluster, or of this machine if the server does not give it."""
-        try:
-            now = self.read(_API_PREFIX, _IndexResponse).time
-        except FromServer as error:
-            if error.reason != "NotFound":  # a server of an earlier release lacks the route
-                raise
-            now = None
-        return now or datetime.now(UTC)
+        """Return the time of the server's cluster, or of this machine if that cluster does not exist yet."""
+        return self.read(_API_PREFIX, _IndexResponse).time or datetime.now(UTC)
 
     @contextmanager
     def _wrap_connection_errors(self) -> Iterator[None]:
@@ -197,8 +206,7 @@ class Client:
         """
         path = f"{_ganger_api_path(kind, namespace, name)}/why"
         seconds = None if deadline is None else f"{deadline:g}"
-        explanation = self.read(path, Explanation, at=at, level=str(level), deadline=seconds)
-        return with_headline(explanation)  # a server of an earlier release sends none
+        return self.read(path, Explanation, at=at, level=str(level), deadline=seconds)
 
     def overview(self, namespace: str | None, *, at: str | None) -> UnstartedJobs:
         """The jobs that have not started, in `namespace` or in all. Raises FromServer."""
@@ -228,11 +236,6 @@ class Client:
             return self.request("GET", f"{_API_PREFIX}/changes", Changes, parameters)
 
         answer = ask(0)
-        if answer.progress is None and answer.unexamined and time.monotonic() < ends:
-            # A server of an earlier release searches only during a request.
-            longer = ask(math.inf)
-            if longer.progress is None or not longer.is_cut_short:
-                answer = longer
         while answer.progress is not None and time.monotonic() < ends:
             on_progress(answer.progress)
             answer = ask(_PROGRESS_INTERVAL_S, str(answer.progress.asked))
@@ -240,15 +243,15 @@ class Client:
 
     def diff(self, since: str, until: str | None) -> StateDifference:
         """The differences between two points in time; `until` None: now. Raises FromServer."""
-        return self.read(f"{_API_PREFIX}/diff", StateDifference, **{"from": since, "to": until})
+        return self.read(f"{_API_PREFIX}/diff", StateDifference, since=since, until=until)
 
     def timeline(
         self, since: str | None, until: str | None, *, points: int, about: str | None, gpus: bool = False
     ) -> Timeline:
         """Fetch usage over time, with the events of one object if `about` names it. Raises FromServer."""
         query = {
-            "from": since,
-            "to": until,
+            "since": since,
+            "until": until,
             "points": str(points),
             "object": about,
             "gpus": "true" if gpus else None,

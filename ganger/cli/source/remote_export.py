@@ -72,9 +72,6 @@ def stream_export_lines(client: Client, period: PeriodQuery) -> Iterator[Iterato
                 "to export the log, you must be allowed to read all namespaces and to get /ganger/v1/export"
             )
             raise FromServer(error.reason, f"{error.message}; {rule}") from error
-        if error.reason == "NotFound" and client.last_position():  # the cluster exists, so the route does not
-            way = "upgrade it, or run `ganger log export` with its --store"
-            raise CannotDo(f"{client.who} is too old to export its log: {way}") from error
         raise
 
 

@@ -5,9 +5,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from ganger.audit.story.items import StoryPage
-from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client, history_path
-from ganger.domain.errors import BadRequest
 from ganger.domain.kube.phrase import Ref
 from ganger.history.history import EntryPage
 from ganger.questions.history_question import LARGEST_PAGE, HistoryQuestion
@@ -17,15 +15,7 @@ _Page = TypeVar("_Page", EntryPage, StoryPage)
 
 def fetch_entry_page(client: Client, ref: Ref, question: HistoryQuestion) -> EntryPage:
     """Fetch the history of an object or a job in words. Raises FromServer."""
-    try:
-        return _fetch_pages(client, ref, question, "entries", EntryPage)
-    except FromServer as refusal:
-        lacks_view = refusal.reason == BadRequest.reason and refusal.message.startswith("view:")
-        if not lacks_view:
-            raise
-    from ganger.cli.source.older_history import word_stored_events
-
-    return word_stored_events(client, ref, question)
+    return _fetch_pages(client, ref, question, "entries", EntryPage)
 
 
 def fetch_story_page(client: Client, ref: Ref, question: HistoryQuestion) -> StoryPage:

@@ -7,7 +7,6 @@ from ganger.questions.named_objects import Purpose, ResolvedName, find_stored_ki
 from ganger.questions.notes import print_note
 from ganger.questions.targets import NameQuery, split_name
 
-_NO_ROUTE = "the server could not find the requested resource"
 _NO_RIGHT_TO_ROUTE = "cannot get path"
 
 
@@ -16,20 +15,19 @@ def resolve_name_on_server(
 ) -> ResolvedName:
     """Return what the user has named, and print its notes. Raises FromServer, CannotDo and WrongUse.
 
-    A name with a kind is taken as it is if the server does not search: it may be of an earlier release, or
-    the user may have rights only to single objects.
+    A name with a kind is taken as it is if the user may not search, and has rights only to single objects.
     """
     kind, namespace, name = split_name(target.words)
     try:
         resolved = client.find_name(target, purpose, at=at)
     except FromServer as refusal:
-        lacks_route = _NO_ROUTE in refusal.message or _NO_RIGHT_TO_ROUTE in refusal.message
-        if lacks_route and kind is None:
+        may_not_search = _NO_RIGHT_TO_ROUTE in refusal.message
+        if may_not_search and kind is None:
             raise CannotDo(
                 f"{client.who} cannot search for {name!r}: give KIND/NAMESPACE/NAME. {refusal}"
             ) from refusal
         is_surely_kind = namespace is not None or is_well_known_kind(kind or "")
-        may_ask_directly = lacks_route or (refusal.reason == "Forbidden" and is_surely_kind)
+        may_ask_directly = may_not_search or (refusal.reason == "Forbidden" and is_surely_kind)
         if kind is None or not may_ask_directly:
             raise
         return _as_typed(kind, namespace or target.namespace, name)

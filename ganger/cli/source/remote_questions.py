@@ -7,7 +7,6 @@ from ganger.audit.rejection_items import RejectionCounts, RejectionPage
 from ganger.audit.rejections import Paging, RejectionFilter
 from ganger.audit.story.items import StoryPage
 from ganger.changes.items import Changes, SearchProgress
-from ganger.cli.errors import FromServer
 from ganger.cli.source.client import Client, path_parts_of
 from ganger.cli.source.remote_history import fetch_entry_page, fetch_story_page
 from ganger.cli.source.remote_names import resolve_name_on_server
@@ -18,7 +17,7 @@ from ganger.questions.named_objects import Purpose
 from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.report.totals import GroupBy, Report
-from ganger.whatif.answer import WhatIf, mark_uncertain_starts_unknown
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.why.answer.explanation import Explanation
 
@@ -122,22 +121,10 @@ class RemoteQuestions:
             "for": asked.span,
             "deadlineSeconds": asked.deadline,
             "save": asked.save,
-        }
-        # A server of an earlier release refuses these fields, so they are sent only if they are used.
-        newer = {
             "addNodes": [{"count": each.number, "like": each.like} for each in changes.nodes.add],
             "cordon": changes.nodes.cordon,
             "drain": changes.nodes.drain,
             "allWaiting": asked.all_waiting,
             "crds": changes.crds,
         }
-        question |= {field: value for field, value in newer.items() if value}
-        try:
-            result = self._client.whatif(question)
-        except FromServer as error:
-            if not error.message.startswith("crds:"):
-                raise
-            del question["crds"]  # a server of an earlier release takes each kind for installed
-            result = self._client.whatif(question)
-        result = with_doubts_from_skipped(result, changes.skipped)
-        return mark_uncertain_starts_unknown(result)  # a server of an earlier release has not done so
+        return with_doubts_from_skipped(self._client.whatif(question), changes.skipped)

@@ -46,8 +46,8 @@ def _job_row(each: UnstartedJob, jobs: UnstartedJobs) -> list[str]:
     return [
         name,
         age,
-        "-" if each.cards is None else format_gpus(each.cards),
-        each.outlook or Outlook.UNKNOWN,
+        "-" if each.exact_gpus is None else format_gpus(each.exact_gpus),
+        each.outlook,
         each.findings[0].stage,
         each.findings[0].summary,
     ]

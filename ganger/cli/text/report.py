@@ -115,7 +115,7 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
     """Return a job's table cells. A job older than the report's period has `-` for waits and preemptions."""
     state = _job_state(job)
     about = "~" if job.at_least else ""
-    gpus = about + format_gpus(job.exact_gpus or job.gpus or 0)
+    gpus = about + format_gpus(job.exact_gpus or 0)
     created = f"{about}{job.created}"
     return (
         *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", gpus, created, state)),
@@ -127,7 +127,7 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
 
 
 def _job_state(job: ReportGroup) -> str:
-    has_started = job.has_started if job.at_least else bool(job.started)  # older servers send only `started`
+    has_started = job.has_started
     if job.ended:
         return "never started" if has_started is False else "ended"
     is_stopped = has_started and job.stops and job.stage != "running"

@@ -185,8 +185,6 @@ def _dry_run_notes(result: WhatIf) -> Iterator[str]:
 
 def _still_waiting_lines(result: WhatIf, *, every: bool) -> Iterator[str]:
     causes = result.waiting_by_cause
-    if not causes:  # a server of an earlier release does not group them
-        yield from (f"{each.entity}: {each.because or each.verdict}" for each in result.still_waiting)
     shown = causes if every or len(causes) <= _MAX_WAITING_LINES else causes[: _MAX_WAITING_LINES - 1]
     for cause in shown:
         first, *others = cause.jobs

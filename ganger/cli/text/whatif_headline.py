@@ -167,8 +167,6 @@ def _effects_on_current_jobs(result: WhatIf) -> Iterator[_Effect]:
             others = [job for job in others if job not in own]
             yield _Effect(_admission_phrase(admission), admission.job or f"Workload/{admission.workload}")
     yield from (_Effect(_job_phrase(job, result), job.job) for job in others)
-    if not result.jobs:  # a server of an earlier release does not group the differences by job
-        yield from (_Effect("affect {}", each.entity) for each in result.differences)
     yield from (_Effect(_gated_gang_phrase(gang), gang.group) for gang in result.held if gang.affected)
 
 

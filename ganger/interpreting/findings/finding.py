@@ -94,19 +94,12 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The subject of the job, `Kind/namespace/name`."""
     pods: int
     """How many of its Pods on nodes are stopped."""
-    gpus: int
-    """Deprecated: read `exactGpus`. This is that number, rounded up."""
-    exact_gpus: int | float | None = None
-    """How many cards these Pods have together. An older server gives no number."""
+    exact_gpus: int | float
+    """How many cards these Pods have together."""
     run_seconds: int
     """How long these Pods have run, in seconds, added up."""
     is_final: bool = False
     """Whether their eviction ends the job for good: it exceeds its `backoffLimit`, or is a bare Pod."""
-
-    @property
-    def cards(self) -> float:
-        """The most exact number of its GPUs that the server gave."""
-        return self.gpus if self.exact_gpus is None else self.exact_gpus
 
 
 class LoweredRequest(msgspec.Struct, frozen=True):

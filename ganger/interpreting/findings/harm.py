@@ -187,7 +187,7 @@ def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool, is_guess:
         stops and remedy.kind.includes(*_DELETING_KINDS),
         harm >= Harm.WRONG_HARDWARE,
         not (is_tested or cures_cause),
-        round(1000 * fsum(each.cards for each in remedy.loses)),
+        round(1000 * fsum(each.exact_gpus for each in remedy.loses)),
         sum(each.pods for each in remedy.loses),
         sum(each.run_seconds for each in remedy.loses),
         harm,

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from msgspec import UNSET
 
 from ganger.advising.not_judged import QUOTA
-from ganger.domain.kube.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.objects import Pod
 from ganger.explaining.analysis import Analysis
@@ -129,7 +128,7 @@ def _compare_with_cluster_verdict(
         headline = next((each for each in findings if each.is_blocking), None)
         if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
             return VerdictComparison()
-        return VerdictComparison(headline.sentence, headline.agrees)
+        return VerdictComparison(headline.agrees)
     if unit.is_scheduled_by_ganger:
         return VerdictComparison()
     placing = [each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread]
@@ -142,6 +141,4 @@ def _compare_with_cluster_verdict(
     not_judged = [name for each in placing for name in each.not_judged]
     if unit.scheduling_state is SchedulingState.NOT_ADMITTED and not (agrees or over or is_quota_judged):
         not_judged.append(QUOTA)
-    main = over or doubt or next(iter(placing), findings[0])
-    finds = join_phrases(main.facts, "; ")
-    return VerdictComparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)
+    return VerdictComparison(agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)

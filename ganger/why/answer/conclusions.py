@@ -82,9 +82,8 @@ class SchedulingStatus:
 
 @dataclass(frozen=True)
 class VerdictComparison:
-    """ganger's own verdict, whether it matches the real cluster's, and what ganger could not evaluate."""
+    """Whether ganger's own verdict matches the real cluster's, and what ganger could not evaluate."""
 
-    finds: Phrase = ()
     agrees: bool | None = None
     not_judged: tuple[str, ...] = ()
     voids_proof: bool = False
@@ -141,6 +140,7 @@ def build_explanation(
     )
     notes = (each for each in ((wait.siblings,), *status.notes) if any(each))
     explanation = Explanation(
+        headline="",  # it is worded last, from the redacted answer
         object=analysis.object,
         at=status.at,
         not_watched=not_watched or UNSET,
@@ -178,7 +178,6 @@ def build_explanation(
         quorum=status.quorum,
         since=status.since,
         scheduler=status.scheduler,
-        finding=audience.render(compared.finds),
         agrees=compared.agrees,
         not_judged=compared.not_judged,
         # Its wait

@@ -201,7 +201,7 @@ class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
 class Brief(ExplanationPart, frozen=True, kw_only=True):
     """The short answer, that of level 0."""
 
-    headline: str = ""
+    headline: str
     """The answer in one sentence, as in the first line of `ganger why`. Its wording can change."""
     object: ObjectRef
     """The object that was explained. For a job, its group or Pod; if it has neither, the job itself."""
@@ -354,8 +354,6 @@ class Explanation(Brief, frozen=True, kw_only=True):
     `not_judged` may decide."""
     not_judged: tuple[str, ...] = ()
     """What may decide, but ganger has not read or does not model."""
-    finding: str = ""
-    """Deprecated: read `findings`. What ganger finds where another scheduler decides, or empty."""
     admission: ShownAdmission | None = None
     """What Kueue would do now. None for a job that is not Kueue's, and if ganger cannot tell."""
     rules: AppliedRules | UnsetType = UNSET

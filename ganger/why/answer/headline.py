@@ -85,7 +85,7 @@ def headline_of(answer: Brief) -> Headline:
         summary = "" if main.summary == f"it {state}" else main.summary
         headline = Headline(name, state, summary, _headline_clauses(answer, main), main.status)
         return headline._replace(label=_BECAUSE) if main.shortage else headline
-    if waits_or_may_not_run(answer):  # as from an older server
+    if waits_or_may_not_run(answer):  # the last wait of a deleted object can lack findings
         return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS, _BECAUSE)
     has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
     has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
@@ -157,7 +157,7 @@ def _fallback_reason_text(answer: Brief) -> str:
         return answer.note or answer.summary
     if answer.cause is not None and not answer.waits_for_victims:
         return answer.cause.text
-    return answer.finding or answer.note or answer.summary or "ganger found no cause"
+    return answer.note or answer.summary or "ganger found no cause"
 
 
 def waits_or_may_not_run(answer: Brief) -> bool:

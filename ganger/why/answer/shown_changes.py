@@ -214,7 +214,7 @@ class ChangeLine(NamedTuple):
 
 
 def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:
-    """Return a line for each operation, the oldest first. Hidden changes and older servers name none.
+    """Return a line for each operation, the oldest first. Hidden changes name none.
 
     The creation of a job gets no line, since the cause already names the jobs that are in the way.
     """

@@ -53,7 +53,7 @@ def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
     """Return text like `stops 2 Pods, and loses 3h of work on 12 GPUs`; only Pods if a job is hidden."""
     words = []
     if loses := remedy.loses:
-        pods, gpus = sum(each.pods for each in loses), sum(each.cards for each in loses)
+        pods, gpus = sum(each.pods for each in loses), sum(each.exact_gpus for each in loses)
         words.append(f"stops {count_noun(pods, 'Pod')}")
         if all(audience.sees(each.subject) for each in loses):
             seconds = sum(each.run_seconds for each in loses) // pods

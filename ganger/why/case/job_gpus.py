@@ -10,7 +10,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Loss
-from ganger.interpreting.gpus.cards import Gpus, ceil_to_cards, to_card_count
+from ganger.interpreting.gpus.cards import Gpus, to_card_count
 from ganger.interpreting.gpus.counts import NO_GPUS, GpuCounts, PodGpus, total_gpus
 from ganger.interpreting.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
@@ -62,7 +62,6 @@ def loss_if_stopped(case: Case, subject: str, pods: Sequence[Pod]) -> Loss:
     return Loss(
         subject=subject,
         pods=len(pods),
-        gpus=ceil_to_cards(gpus),
         exact_gpus=to_card_count(gpus),
         run_seconds=run_us // SECOND,
     )

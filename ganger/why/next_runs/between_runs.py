@@ -136,7 +136,7 @@ def _led_by_blocked_run(
         job=structs.replace(job_pod_counts(case), wanted=tested.case.job.wanted),
         started=False,
         outlook=Outlook.STUCK,
-        comparison=VerdictComparison(cause.sentence),
+        comparison=VerdictComparison(),
         stops=StopConclusions(),
     )
 

@@ -21,7 +21,7 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Outlook
 from ganger.interpreting.findings.repeats import mark_repeats
 from ganger.interpreting.findings.shown import JobCounts, render_finding
-from ganger.interpreting.gpus.cards import ceil_to_cards, to_card_count
+from ganger.interpreting.gpus.cards import to_card_count
 from ganger.interpreting.workloads.jobs.ownership import namespaces_in
 from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
 from ganger.interpreting.workloads.jobs.registry import readers_in
@@ -188,7 +188,6 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
     findings = lasting_cause_first(case, with_outlook(case, findings), prospect)
     split = gpu_split_of(case, awaits_missing_pods=wait.awaits_missing_pods)
     return UnstartedJob(
-        gpus=ceil_to_cards(demand.gpus),
         exact_gpus=to_card_count(demand.gpus),
         gpus_in_use=to_card_count(split.in_use),
         waiting_gpus=0 if is_idle else to_card_count(split.waiting),

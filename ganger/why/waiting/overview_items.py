@@ -27,20 +27,18 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The causes, the main cause first."""
     object: ObjectRef
     """The object to ask `why` about for the whole answer."""
-    gpus: int | None = None
-    """Deprecated: read `exactGpus`. This is that number, rounded up. An older server gives no number."""
     exact_gpus: int | float | None = None
     """How many cards the job requests, including its missing Pods. A MIG slice is a part of a card."""
     gpus_in_use: int | float | UnsetType = UNSET
-    """How many cards the job's Pods have on nodes. Left out by an older server, or if the check failed."""
+    """How many cards the job's Pods have on nodes. Left out if the check failed."""
     waiting_gpus: int | float | UnsetType = UNSET
     """How many more cards the job waits for; 0 if its outlook is `idle`. Left out like `gpusInUse`."""
     unknown_shares: tuple[str, ...] | UnsetType = UNSET
     """The resources of the job whose share of a card is a guess. Left out if there is none."""
     waiting_since: str | None = None
     """When the job began to wait, or to wait again after a run, in RFC 3339. None if that is not known."""
-    outlook: Outlook | UnsetType = UNSET
-    """Whether waiting can be enough. An older server leaves it out."""
+    outlook: Outlook
+    """Whether waiting can be enough."""
     may_have_run: bool | UnsetType = UNSET
     """True if the job's status or Pods suggest that it has run. Its history is not read for that."""
 
@@ -48,11 +46,6 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     def code(self) -> str:
         """Return the code of the job's main finding."""
         return self.findings[0].code
-
-    @property
-    def cards(self) -> float | None:
-        """Return the job's GPU count: exact if the server sent that, else rounded up."""
-        return self.gpus if self.exact_gpus is None else self.exact_gpus
 
 
 class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -55,7 +55,7 @@ def test_job_list_counts_match_the_why_route_and_the_metrics(api: Api, dump: Pat
     assert told
     assert shown == +jobs == Counter(each["findings"][0]["code"] for each in told)
     assert re.search(rf" {len(told)} jobs? (has not|have not|may not have) started", page.text)
-    assert gpus == sum(each["gpus"] for each in told)
+    assert gpus == sum(each["exactGpus"] for each in told)
     waiting = api.get(f"{GANGER_V1}/timeline?gpus=true")["moments"][-1]["gpus"]["waiting"]
     assert re.findall(r"(\d+) GPUs? requested and waiting", page.text) == ([str(waiting)] if waiting else [])
     assert sorted(_names(page)[: len(told)]) == sorted(each["job"]["name"] for each in told)

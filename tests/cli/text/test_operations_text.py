@@ -28,6 +28,7 @@ NIGHT = Changes(
     since=LogMoment(position=800, time="2026-03-02T18:00:00Z"),
     until=END,
     any_hurt=True,
+    progress=None,
     operations=(
         operation(850, "02T19:00", "02T19:00", None, "PriorityClass low was deleted", ONCE),
         operation(

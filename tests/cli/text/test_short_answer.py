@@ -32,6 +32,7 @@ def change(text, **more):
 def lines(*findings, level=1, screen=PIPE, **fields):
     fields = {"job": JOB, "started": False, "verdict": VerdictKind.GATED, **fields}
     told = Explanation(
+        headline="",
         object=ObjectRef(kind="Pod", namespace="team", name="train-0", uid=""),
         at=LogMoment(position=1, time="2026-01-01T00:00:00Z"),
         findings=findings,

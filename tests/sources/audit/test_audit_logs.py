@@ -197,14 +197,14 @@ def test_why_at_past_times_agrees_between_audit_log_and_watch(sqlite_store: Stor
     assert told[0].verdict == told[1].verdict
     assert told[0].summary == told[1].summary
     if not told[0].placed:
-        assert (told[0].finding, told[0].started) == (told[1].finding, told[1].started)
+        assert (told[0].findings[0].text, told[0].started) == (told[1].findings[0].text, told[1].started)
         return
     # The watch has the kubelets' answers some milliseconds later. The log dates them with the full second.
-    assert (told[0].started, told[0].finding) == (True, "")
+    assert (told[0].started, told[0].findings) == (True, ())
     assert (told[1].started, told[1].findings[0].code) == (False, "startup.noWord")
     for each in (by_log, by_watch):
         before, after = (why(each, POD_GROUP, "default/llm", position=each.position - n) for n in (1, 0))
-        assert (bool(before.started), after.started, after.finding) == (False, True, "")
+        assert (bool(before.started), after.started, after.findings) == (False, True, ())
 
 
 def _created(cluster: Cluster) -> Iterator[tuple[Kind, str]]:

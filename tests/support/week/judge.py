@@ -284,7 +284,7 @@ def check_report(judge):
             None,
             "other rows with GPUs or stops",
             [],
-            [each["name"] for each in rows if each["gpus"] or each["stops"]],
+            [each["name"] for each in rows if each["exactGpus"] or each["stops"]],
         )
     yield from ((None, *fact) for fact in _check_window(judge))
 
@@ -294,7 +294,7 @@ def _check_row(job, row, window):
     waits = row["waitHours"]
     yield "started", near(job.started, job.lag), time_of(row["started"])
     yield "ended", near(job.ended, job.lag), time_of(row["ended"])
-    yield "GPUs", job.size * job.pod_gpus, row["gpus"]
+    yield "GPUs", job.size * job.pod_gpus, row["exactGpus"]
     yield "seconds waited", near(total_length([job.first_wait()], now), job.lag), row["waitSeconds"]["max"]
     for fact, until, hours in (
         ("seconds until admitted", job.admitted, waits["queue"]),

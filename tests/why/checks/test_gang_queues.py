@@ -212,13 +212,13 @@ def test_queue_listing_has_quota_limit_usage_and_jobs(listed, objects):
 def test_a_gang_is_placed_by_the_rules_of_its_scheduler(name, subject, words):
     told = answer(saved(name), subject)
     assert (told.findings[0].status, told.not_judged) == ("blocks", ())
-    assert words in told.finding
+    assert words in told.findings[0].text
 
 
 def test_kai_subgroup_with_minimum_zero_does_not_block_its_gang():
     found = saved("kai-minimum-zero")
     named(found, "n1")["status"]["allocatable"][GPU] = "2"
-    assert "1 Pod fits on n1" in answer(found, "CompositePodGroup/default/train").finding
+    assert "1 Pod fits on n1" in answer(found, "CompositePodGroup/default/train").findings[0].text
 
 
 def test_gang_fits_across_hyper_nodes_only_if_higher_tier_is_allowed():
@@ -227,7 +227,7 @@ def test_gang_fits_across_hyper_nodes_only_if_higher_tier_is_allowed():
     found.append(made("topology.volcano.sh/v1alpha1", "HyperNode", "spine", {"tier": 2, "members": members}))
     told = answer(found, TRAIN)
     assert codes(told)[0] == ("scheduling.topology", "blocks")
-    assert "HyperNode, r0, has only 2" in told.finding
+    assert "HyperNode, r0, has only 2" in told.findings[0].text
     named(found, "train")["spec"]["networkTopology"]["highestTierAllowed"] = 2
     told = answer(found, TRAIN)
     assert (codes(told)[0][1], told.not_judged) == ("waits", ())

@@ -13,6 +13,7 @@ from ganger.why.question import why_job
 from support.objects.build import node, pod
 from support.paths import DATA, REPO
 from support.questions.asking import answer, codes, report
+from support.questions.findings_text import findings_text
 from support.running.observed import added, observed, refused
 
 EXAMPLES = REPO / "examples" / "clusters"
@@ -161,7 +162,7 @@ def test_unsupported_topology_request_gives_cannot_tell_and_is_named():
     pods["topologyRequest"] = {"podSetSliceRequiredTopology": "example.com/rack", "podSetSliceSize": 3}
     told = answer(found, TRAIN, forks=50)
     assert finding(told, "scheduling.room").status == "unknown"
-    assert "cannot tell" in told.finding
+    assert "cannot tell" in findings_text(told)
     assert (told.not_judged[0], told.agrees, told.proof) == (unread, None, None)
     assert [each.kind for each in told.would_help] == ["nextStep"]
 

@@ -221,7 +221,7 @@ def test_lower_request_remedy_is_proved_only_if_all_replicas_fit(tmp_path, nodes
 
 
 def remedy(kind, *lost, proved=True, **fields):
-    loses = [Loss(subject="Job/a/b", gpus=gpus, pods=pods, run_seconds=run) for gpus, pods, run in lost]
+    loses = [Loss(subject="Job/a/b", exact_gpus=gpus, pods=pods, run_seconds=run) for gpus, pods, run in lost]
     return Remedy(kind=kind, phrase=(), proved=proved, loses=tuple(loses), **fields)
 
 
@@ -313,7 +313,7 @@ def test_remedy_reports_pods_and_gpus_that_other_jobs_lose(tmp_path):
         remedies = [with_side_effects(case, deletion)]
         (shown,) = render_remedies(remedies, Audience("team"))
         (hidden,) = render_remedies(remedies, Audience("team", lambda subject: "/other/" not in subject))
-    assert [(each.subject, each.pods, each.gpus) for each in shown.loses] == [("Job/other/rival", 1, 1)]
+    assert [(each.subject, each.pods, each.exact_gpus) for each in shown.loses] == [("Job/other/rival", 1, 1)]
     assert shown.others == "stops 1 Pod with 1 GPU"
     assert (hidden.loses, hidden.gains, hidden.others) == ((), (), "stops 1 Pod")
 

@@ -28,11 +28,11 @@ def test_gpu_demand_counts_both_existing_and_missing_pods(way, phases, tmp_path)
     assert job.gpus == WAYS[way].of(3) * CARD
 
 
-def test_json_has_rounded_and_exact_gpus_and_text_only_exact(tmp_path):
+def test_json_and_text_have_exact_gpus(tmp_path):
     with observed(tmp_path, added(*node_objects("mig"), *job_with("mig", "a", 1)), listed=True) as cluster:
         jobs = unstarted_jobs_overview(cluster, None, None)
     (job,) = msgspec.to_builtins(jobs)["items"]
-    assert (job["gpus"], job["exactGpus"]) == (1, 0.142857)
+    assert job["exactGpus"] == 0.142857
     assert " 0.14 " in render_unstarted_jobs(jobs).plain
 
 
@@ -50,7 +50,7 @@ def test_remedy_reports_fractional_gpus_of_pod_it_stops():
     others = job_with("time-slices", "others", 7, *["Running"] * 7)
     objects = [*node_objects("time-slices"), *rival, *others, *job_with("time-slices", "a", 1, "Unbound")]
     stops = next(each for each in answer(objects, "Job/team/a", forks=50).would_help if each.loses)
-    assert [(each.gpus, each.exact_gpus) for each in stops.loses] == [(1, 0.25)]
+    assert [each.exact_gpus for each in stops.loses] == [0.25]
     assert "stops 1 Pod with 0.25 GPUs" in stops.others
 
 

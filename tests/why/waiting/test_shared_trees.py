@@ -56,5 +56,5 @@ def test_list_and_metrics_count_each_pod_once(change, gpus, tmp_path):
     with observed(tmp_path, added(*objects.values()), listed=True) as cluster:
         listed = unstarted_jobs_overview(cluster, None, "asr").items
         measured = JobsByCause(cluster).refresh_jobs()
-    assert {each.job.name: each.gpus for each in listed} == gpus
+    assert {each.job.name: each.exact_gpus for each in listed} == gpus
     assert {each.ref.name: each.gpus // CARD for each in measured if each.ref.namespace == "asr"} == gpus

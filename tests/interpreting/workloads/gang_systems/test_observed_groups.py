@@ -119,7 +119,7 @@ def test_why_mentions_same_named_group_of_another_gang_system(tmp_path: Path) ->
         other = why(cluster, POD_GROUP, "default/train@coscheduling")
     assert told.note.startswith("it has no Pods")
     assert "podgroup/train@coscheduling" in told.note
-    assert other.finding == "it needs 3 Pods, and only 1 exists"
+    assert other.findings[0].text == "it needs 3 Pods, and only 1 exists"
 
 
 KAI_TREE = _object(
@@ -158,7 +158,7 @@ def test_kai_subgroups_are_observed_as_composite_pod_group_tree(tmp_path: Path) 
     assert told.object.kind == "CompositePodGroup"
     assert told.cause is not None
     assert told.cause.resource == "nvidia.com/gpu"
-    assert told.finding == told.cause.text
+    assert told.findings[0].text == told.cause.text
 
 
 def test_a_kai_group_that_gets_subgroups_becomes_a_tree(tmp_path: Path) -> None:
@@ -213,7 +213,7 @@ def test_why_of_admitted_workload_explains_its_single_unschedulable_pod(tmp_path
     objects = added(node("n1", 1), workload("w", "job", admitted=True), pod("a", 2, **owned_by("job")))
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, POD_GROUP, "default/w")
-    assert told.finding.endswith(
+    assert told.findings[0].text.endswith(
         "it requests 2 nvidia.com/gpu, and the largest node has only 1; Kueue has admitted it"
     )
 
@@ -228,7 +228,7 @@ def test_pod_with_kueue_gate_but_no_workload_is_explained_as_not_admitted(tmp_pa
 def test_why_names_user_scheduling_gate_beside_kueue_gate(tmp_path: Path) -> None:
     objects = added(node("n1", 1), pod("a", gates=["kueue.x-k8s.io/admission", "example.com/data"]))
     with observed(tmp_path, objects) as cluster:
-        assert "example.com/data" in why(cluster, kind_named("pod"), "default/a").finding
+        assert "example.com/data" in why(cluster, kind_named("pod"), "default/a").findings[0].text
 
 
 def in_leaderworkerset(index: int) -> Manifest:
@@ -247,7 +247,7 @@ def test_leaderworkerset_group_exists_only_while_it_has_pods(tmp_path: Path) -> 
     with observed(tmp_path, added(node("n1", 1), *pods)) as cluster:
         assert groups_in(cluster.state) == {"serve-0": ["serve-0"], "serve-1": ["serve-1"]}
         told = why(cluster, POD_GROUP, "default/serve-0")
-    assert "it requests 2 nvidia.com/gpu, and the largest node has only 1" in told.finding
+    assert "it requests 2 nvidia.com/gpu, and the largest node has only 1" in told.findings[0].text
     gone = {"type": "DELETED", "object": pods[0]}
     assert groups_in(_state(tmp_path, [*added(*pods), gone])) == {"serve-1": ["serve-1"]}
 

@@ -1,3 +1,0 @@
-"""The earlier name of `ganger.testing.determinism`."""
-
-from ganger.testing.determinism import *

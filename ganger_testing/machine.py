@@ -1,3 +1,0 @@
-"""The earlier name of `ganger.testing.machine`."""
-
-from ganger.testing.machine import *

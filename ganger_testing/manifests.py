@@ -1,3 +1,0 @@
-"""The earlier name of `ganger.testing.manifests`."""
-
-from ganger.testing.manifests import *

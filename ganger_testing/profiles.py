@@ -1,3 +1,0 @@
-"""The earlier name of `ganger.testing.profiles`."""
-
-from ganger.testing.profiles import *
