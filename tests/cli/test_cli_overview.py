@@ -52,7 +52,7 @@ def test_why_lists_jobs_in_a_table_without_truncating_names(ganger, folder):
     head, row = ganger("why", "-A", "-f", "cluster.json").out.splitlines()[2:]
     item = _items(ganger("why", "-A", "-f", "cluster.json", "-o", "json"))[0]
     assert head.split() == ["JOB", "AGE", "GPUS", "OUTLOOK", "STAGE", "CAUSE"]
-    assert re.match(rf"job/\S+ +\d+[smhd]\w* +{item['gpus']} +stuck +scheduling +\w", row)
+    assert re.match(rf"job/\S+ +\d+[smhd]\w* +{item['exactGpus']} +stuck +scheduling +\w", row)
     assert item["exactGpus"] > 0
     assert row.split()[0].endswith("-long" * 11)
 

@@ -152,6 +152,7 @@ def test_server_without_the_export_route_names_its_version(
             assert "it has no route /ganger/v1/export" in ganger.error(
                 "log", "export", "log.jsonl", "--server", url
             )
+        with listening(app) as url:
             unknown = ganger.error("--cluster", "lab", "log", "export", "log.jsonl", "--server", url)
     assert 'clusters "lab" not found' in unknown
     assert files_in(folder) == set()

@@ -34,7 +34,7 @@ def test_a_store_and_a_server_give_the_same_report(ganger, folder):
     asked = "report", "--by", "job", "--until", "2099-01-01", "-o"
     found = json.loads(ganger(*asked, "json").out)
     rows = list(csv.DictReader(ganger(*asked, "csv").out.splitlines()))
-    assert [(each["name"], each["exactGpus"], each["ended"]) for each in rows] == [
+    assert [(each["name"], each["gpus"], each["ended"]) for each in rows] == [
         ("old", "16", ""),
         ("train", "8", ""),
     ]

@@ -81,7 +81,7 @@ def refusing(ending, message):
         ("changes", without_field("progress"), "`progress`"),
         ("whatif --cordon spare", refusing("/whatif", "crds: unknown field"), "has no field crds"),
         ("timeline", refusing("/timeline", "points: unknown parameter: use to"), "has no parameter points"),
-        ("history pod/large", refusing("/history", 'view: Invalid value: "entries"'), "lacks this view"),
+        ("history pod/large", refusing("/history", 'view: Invalid value: "entries"'), "no view entries"),
     ],
 )
 def test_missing_route_or_field_names_both_versions(ganger, server, line, changed, difference):
@@ -98,7 +98,7 @@ def test_missing_route_or_field_names_both_versions(ganger, server, line, change
 def test_server_that_names_no_version_of_ganger_gets_advice_on_the_url(ganger, server, version):
     with server(without_route("/quota"), version) as url:
         message = ganger.error("quota", "--server", url)
-    assert "names no version of ganger: it has no route /ganger/v1/quota. Check the URL" in message
+    assert "no version of ganger: it has no route /ganger/v1/quota. Check the URL" in message
 
 
 def test_mistakes_of_the_user_are_not_blamed_on_the_version(ganger, server):

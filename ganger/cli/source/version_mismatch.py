@@ -10,7 +10,7 @@ from ganger.domain.scheduler_version import VERSION
 
 _NO_ROUTE: Final = "the server could not find the requested resource"
 _UNKNOWN_NAME: Final = re.compile(r"(\w+): unknown (parameter|field)\b")
-_UNKNOWN_VIEW: Final = "view: Invalid value"
+_UNKNOWN_VIEW: Final = re.compile(r'view: Invalid value: "(\w+)"')
 
 
 class _VersionResponse(msgspec.Struct, rename="camel"):
@@ -23,8 +23,8 @@ def describe_lack(refusal: FromServer, path: str) -> str | None:
         return f"it has no route {path}"
     if refusal.reason != "BadRequest":
         return None
-    if refusal.message.startswith(_UNKNOWN_VIEW):
-        return f"its route {path} lacks this view"
+    if view := _UNKNOWN_VIEW.match(refusal.message):
+        return f"its route {path} has no view {view[1]}"
     unknown = _UNKNOWN_NAME.match(refusal.message)
     if unknown is None:
         return None
@@ -43,8 +43,8 @@ def parse_server_version(answer: bytes) -> str | None:
 
 
 def describe_mismatch(server: str, version: str | None, difference: str) -> str:
+    opening = f"this command is ganger {VERSION}, and {server}"
     if version is None:
-        runs, advice = "names no version of ganger", "Check the URL"
-    else:
-        runs, advice = f"runs ganger {version}", "Use the same release for both"
-    return f"this command is ganger {VERSION}, and {server} {runs}: {difference}. {advice}"
+        problem = "gave an unexpected answer and no version of ganger"
+        return f"{opening} {problem}: {difference}. Check the URL"
+    return f"{opening} runs ganger {version}: {difference}. Use the same release for both"
