@@ -45,6 +45,7 @@ from support.api_servers.recorder_resources import RESOURCES
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.objects.build import group, node, pod
 from support.objects.claim_users import disk_user, gpu_user
+from support.questions.findings_text import findings_text
 from support.questions.histories import object_history
 from support.running.advising import refused
 from support.stores.restoring import backed_up
@@ -392,7 +393,7 @@ def test_why_cannot_tell_for_unparsable_node_but_ignores_nonexistent_node(
     with recording.running():
         recording.until_pods("a", "large", "stray")
 
-    assert ("cannot tell" in why(recording.cluster, POD, "default/large").findings[0].text) is exists
+    assert ("cannot confirm" in findings_text(why(recording.cluster, POD, "default/large"))) is exists
 
 
 @pytest.mark.slow
