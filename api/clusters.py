@@ -24,6 +24,7 @@ from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
+from ganger.store.leases import is_settled
 from ganger.store.log import EventLog
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
@@ -207,6 +208,14 @@ def _warn_if_log_has_rested(cluster: Cluster) -> None:
     state = cluster.state
     if state.position == 0 or state.observed is not None:
         return
+    with cluster.log.store.read_transaction() as connection:
+        if is_settled(connection, cluster.log.stream):
+            if state.queue.entities:
+                log.info(
+                    "cluster %s was imported, so it is not scheduled until you change it or run `ganger run`",
+                    cluster.log.stream,
+                )
+            return
     rest_us = cluster.clock.now() - state.at
     if rest_us > LONG_REST_US:
         log.warning(

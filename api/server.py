@@ -25,10 +25,12 @@ from ganger.api.listening import listener_url, open_listener
 from ganger.api.local_clients import LocalClientGuard
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
+from ganger.api.monitoring.space_metrics import SpaceMetrics
 from ganger.record.progress import RecorderProgress
 from ganger.report.caches import fill_caches_in_background
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.engine import open_store
+from ganger.store.space import SpaceWatch, watch_space
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
@@ -80,6 +82,7 @@ def serve(
     worker: bool,
     recorder: RecorderProgress | None = None,
     scheduler: SchedulerMetrics | None = None,
+    space: SpaceWatch | None = None,
 ) -> int:
     """Run the HTTP server until SIGTERM or SIGINT, and return the exit code 0.
 
@@ -90,7 +93,12 @@ def serve(
     with closing(open_store(store_url, create=not read_only, read_only=read_only)) as store:
         clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not read_only)
         fills_caches = not read_only and recorder is None  # a recorder in this process fills them
-        with fill_caches_in_background(store) if fills_caches else nullcontext():
+        with (
+            fill_caches_in_background(store) if fills_caches else nullcontext(),
+            watch_space(store) if fills_caches else nullcontext(space) as watch,
+        ):
+            if watch is not None:
+                clusters.metrics.registry.register(SpaceMetrics(cluster_name, watch))
             _run_server(clusters, endpoint, recorder, scheduler)
     log.info("stopped")
     return 0

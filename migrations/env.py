@@ -1,11 +1,13 @@
 """Connects Alembic to the store: by the given connection, else by the URL in `-x url=` or GANGER_STORE."""
 
 import os
+from contextlib import closing
 
 from alembic import context
 from alembic.runtime.migration import MigrationInfo
-from sqlalchemy import Connection, create_engine, delete, insert
+from sqlalchemy import Connection, delete, insert
 
+from ganger.store.engine import Store
 from ganger.store.location import parse_location
 from ganger.store.releases import FIRST_SCHEMA, SCHEMA_RELEASES, Requirement, schema_feature
 from ganger.store.tables import VERSION_TABLE, metadata, requirements
@@ -52,6 +54,7 @@ def print_sql() -> None:
         target_metadata=metadata,
         version_table=VERSION_TABLE,
         literal_binds=True,
+        transactional_ddl=True,
         on_version_apply=update_requirements,
     )
     with context.begin_transaction():
@@ -64,5 +67,6 @@ if context.is_offline_mode():
 elif given is not None:
     migrate(given)
 else:
-    with create_engine(parse_location(developer_url())).begin() as own:
+    # A plain engine of SQLite would commit each change of a table at once.
+    with closing(Store(developer_url(), create=True)) as store, store.backend.writer.begin() as own:
         migrate(own)

@@ -1,12 +1,14 @@
 """Facts about the disk of a file: whether it is full, and whether it is on the network."""
 
 import errno
-import logging
 import os
-from functools import cache
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Final
+
+from sqlalchemy import URL
+
+from ganger.store.location import ONE_HOST, sqlite_path
 
 NO_SPACE_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 """The errors of a write for which the disk, the quota or a limit of the process has no space."""
@@ -19,8 +21,6 @@ _NETWORK_TYPES: Final = frozenset({
     "9p", "afs", "beegfs", "ceph", "ceph-fuse", "cifs", "gcsfuse", "glusterfs", "gpfs", "juicefs", "lustre",
     "nfs", "nfs4", "rclone", "s3fs", "smb3", "sshfs", "wekafs",
 })  # fmt: skip
-
-log = logging.getLogger("ganger.store")
 
 
 def is_disk_full(file: Path) -> bool:
@@ -36,15 +36,17 @@ def is_disk_full(file: Path) -> bool:
     return False
 
 
-@cache
-def warn_once_of_network_disk(folder: Path) -> None:
-    """Log a warning if `folder`, which has an SQLite store, is on a network file system."""
-    if (kind := _file_system_type(folder)) in _NETWORK_TYPES:
-        log.warning(
-            "the store in %s is on a network file system (%s), where SQLite's locks are not safe and the"
-            " store can be damaged: move it to a local disk, or use PostgreSQL",
-            *(folder, kind),
-        )
+def unsafe_file_system_of(url: URL) -> str | None:
+    """Return the type of an SQLite store's file system if it is on the network, and may be shared.
+
+    The processes of a store coordinate through shared memory, which does not reach other machines. Source:
+    sqlite.org/wal.html, "Overview".
+    """
+    path = sqlite_path(url)
+    if path is None or url.query.get(ONE_HOST) == "true":
+        return None
+    kind = _file_system_type(path.resolve().parent)
+    return kind if kind in _NETWORK_TYPES else None
 
 
 def _file_system_type(folder: Path) -> str | None:

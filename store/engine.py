@@ -21,7 +21,7 @@ from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
 from ganger.store.databases.lock_waits import run_when_unlocked
 from ganger.store.databases.sqlite import SQLite, is_write_protected, use_write_ahead_log
-from ganger.store.disks import is_disk_full
+from ganger.store.disks import is_disk_full, unsafe_file_system_of
 from ganger.store.errors import (
     NotAStore,
     SchemaOutdated,
@@ -50,7 +50,7 @@ class Store:
     """
 
     def __init__(self, location: str, *, create: bool, durable: bool = True, read_only: bool = False) -> None:
-        self._location = location
+        self.location = location
         self.url = parse_location(location)
         self.read_only = read_only
         self._creates = create and not read_only
@@ -138,7 +138,7 @@ class Store:
 
     def open_writable_twin(self) -> "Store":
         """Open the same database again, for writing. Its tables are not upgraded. The caller closes it."""
-        twin = Store(self._location, create=False)
+        twin = Store(self.location, create=False)
         twin.older_revision = self.older_revision
         return twin
 
@@ -229,6 +229,8 @@ def open_store(
     store = Store(fspath(location), create=create, durable=durable, read_only=read_only)
     try:
         _ensure_schema(store, create=create)
+        if isinstance(store.backend, SQLite):
+            store.backend.fill_reserve_if_needed()
     except BaseException:
         store.close()
         raise
@@ -267,13 +269,15 @@ def store_version(location: str) -> StoreVersion:
 
 
 def is_current_and_writable(location: str) -> bool:
-    """Return whether the store can be used as it is, is not read-only, and its disk is not full.
+    """Return whether the store can be used as it is, is not read-only, and its disk is local and not full.
 
     Raises StoreError.
     """
     with closing(Store(location, create=False, read_only=True)) as store:
         path = sqlite_path(store.url) if isinstance(store.backend, SQLite) else None
-        is_unwritable = path is not None and (is_write_protected(path) or is_disk_full(path))
+        is_unwritable = path is not None and (
+            is_write_protected(path) or is_disk_full(path) or unsafe_file_system_of(store.url)
+        )
         version = _read_version(store)
         return not (version.is_outdated or version.is_too_new or is_unwritable)
 

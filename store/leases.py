@@ -134,6 +134,16 @@ def release(store: Store, leases: Mapping[Lease, int]) -> None:
             _delete_unused_heartbeat(connection, holder)
 
 
+def mark_as_settled(connection: Connection, stream: str) -> None:
+    """Let no server work on the stream until its log grows."""
+    connection.execute(update(streams).where(streams.c.name == stream).values(settled=streams.c.position))
+
+
+def is_settled(connection: Connection, stream: str) -> bool:
+    query = select(streams.c.settled == streams.c.position).where(streams.c.name == stream)
+    return bool(connection.scalar(query))
+
+
 def _read_lease_holder(connection: Connection, stream: str) -> str | None:
     return connection.execute(select(streams.c.lease_holder).where(streams.c.name == stream)).scalar()
 

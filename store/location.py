@@ -11,6 +11,9 @@ from sqlalchemy.exc import ArgumentError
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.store.errors import StoreError
 
+ONE_HOST: Final = "one_host"
+"""The parameter of an SQLite URL by which a user says that only one machine uses the file."""
+
 _SQLITE_MAGIC: Final = b"SQLite format 3\0"
 
 _POSTGRES_LOCATION: Final = re.compile(

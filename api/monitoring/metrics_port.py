@@ -22,9 +22,11 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics import DamageMetrics, metrics_reply
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
+from ganger.api.monitoring.space_metrics import SpaceMetrics
 from ganger.record.progress import RecorderProgress, RecorderStats
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.background_verifier import BackgroundVerifier
+from ganger.store.space import SpaceWatch
 
 HANGS_AFTER_S: Final = 600
 READY_WITHIN_S: Final = 60
@@ -39,12 +41,15 @@ def metrics_app(
     *,
     names_namespaces: bool = False,
     verifier: BackgroundVerifier | None = None,
+    space: SpaceWatch | None = None,
 ) -> Starlette:
     """Build the app for `/metrics`, `/livez` and `/readyz` of a recorder, with optional extra metrics."""
     registry = CollectorRegistry()
     registry.register(RecorderMetrics(cluster, progress, steady_s))
     if verifier is not None:
         registry.register(DamageMetrics(verifier))
+    if space is not None:
+        registry.register(SpaceMetrics(cluster, space))
     ProcessCollector(registry=registry)
     of_scheduler = None if scheduler is None else create_scheduler_metrics(scheduler)
 

@@ -41,7 +41,6 @@ spec:
           image: ganger
           args:
             - record
-            - --retain=90d
             - --metrics-host=0.0.0.0
             - --metrics-port=8471
           env:

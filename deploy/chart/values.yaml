@@ -19,12 +19,14 @@ image:
   digest: "" # such as sha256:…; it decides which image runs, whatever the tag
   pullSecrets: [] # names
 
-# The PostgreSQL database. Give one of the two. With neither, you make the Secret ganger-store.
+# The PostgreSQL database. Give existingSecret or url. With neither, you make the Secret ganger-store.
 store:
   existingSecret: "" # the name of a Secret with the key `url`
   url: "" # the chart makes the Secret ganger-store of it; restart the Pods after a change
+  capacity: "" # the space that ganger's tables may take, such as 100Gi; ganger warns and alerts at 80% of it
 
-retain: 90d # older events are deleted; "" keeps all. A report on last month needs at least 62d.
+# Required. An age such as 90d deletes older events, and "" keeps all. A report on last month needs at least 62d.
+retain: null
 
 # Your own kinds of job, as a list of JobKind documents (docs/own-kinds.md). The role gets the right to watch them.
 # With null, those that the log declares stay; with [], they go.

@@ -48,7 +48,6 @@ spec:
           args:
             - schedule
             - --policy=gpu
-            - --retain=90d
             - --metrics-host=0.0.0.0
             - --metrics-port=8471
           env:

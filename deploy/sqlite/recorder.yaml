@@ -19,7 +19,6 @@ spec:
         - name: recorder
           args:
             - record
-            - --retain=90d
             - --metrics-host=0.0.0.0
             - --metrics-port=8471
             - --serve

@@ -1,4 +1,4 @@
-# SQLite needs a block volume or a local disk. Its locks are not safe on NFS.
+# SQLite needs a block volume or a local disk. ganger refuses to write to a store on NFS.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -84,6 +84,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The log of {{ $labels.cluster }} is damaged. Run `ganger log verify`.
+      # When the store is full, nothing is recorded and no Pod is bound. Enlarge its volume, or delete old events with
+      # `ganger log prune` or `--retain`. For PostgreSQL, this alert needs `--store-capacity`.
+      - alert: GangerStoreFillsUp
+        expr: min by (cluster) (ganger_store_free_bytes / ganger_store_capacity_bytes) < 0.2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The store of {{ $labels.cluster }} has only {{ $value | humanizePercentage }} of its space left.
       # Bindings keep failing. The Events of the Pods have the cause.
       - alert: GangerBindingsFail
         # Longer than the range, so that one failure is not enough.

@@ -1,10 +1,15 @@
-"""Writing files as a whole or not at all, and never over an input or a store."""
+"""Writes files as a whole or not at all, and decides what becomes of an old file of the same name.
+
+An input or a store is never written over. Any other file is dropped only if it is empty, or if it is of the
+same kind and its writer sees no reason to keep it. Otherwise it gets another name.
+"""
 
 import errno
 import fcntl
 import filecmp
 import os
-from collections.abc import Iterable, Iterator
+import stat
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -12,22 +17,29 @@ from typing import Final
 
 import click
 
+from ganger.cli.file_kinds import FileKind
 from ganger.questions.errors import CannotDo
+from ganger.questions.notes import warn
 from ganger.questions.settings import STDIO_PATH, Settings
 from ganger.store.disks import NO_SPACE_ERRNOS, is_disk_full
 from ganger.store.location import is_sqlite_file
 
-_SQLITE_COMPANIONS: Final = ("-wal", "-shm", "-journal")
-"""The endings of the files that SQLite keeps beside a database. They can have its newest events."""
+_SQLITE_COMPANIONS: Final = ("-wal", "-shm", "-journal", "-reserve")
+"""The endings of the files that belong to an SQLite store. They can have its newest events."""
 
 
 @contextmanager
-def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
+def write_atomically(
+    file: Path, kind: FileKind, reason_to_keep: Callable[[Path], str | None] = lambda _new: None
+) -> Iterator[Path]:
     """Yield a temporary path to write to; on success it is synced to disk and replaces `file`.
 
-    If `private` is set, only the owner can read the file. For a symlink, its target is replaced. A device or
-    pipe is written directly. Raises CannotDo if `file` is a folder, is being written by another process, or
-    fails `protect_inputs_and_stores`. Raises OSError with the file's name.
+    If the old file is of this kind, `reason_to_keep` gets the complete new file. It returns the words that
+    follow the old file's name in a warning, or None to drop that file. It may also raise an error to refuse.
+
+    For a symlink, its target is replaced. A device or pipe is written directly. Raises CannotDo if `file` is
+    a folder, is being written by another process, or fails `protect_inputs_and_stores`. Raises OSError with
+    the file's name.
     """
     if file.is_dir():
         raise CannotDo(f"{file} is a folder: give the name of a file")
@@ -43,13 +55,12 @@ def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
     target = _real_path(file)
     part = _part_file_of(file)
     try:
-        descriptor = _open_with_exclusive_lock(part)
+        descriptor = _create_with_exclusive_lock(part, _mode_of_new_file(file, kind))
         try:
-            os.ftruncate(descriptor, 0)
-            if private:
-                os.fchmod(descriptor, 0o600)
             yield part
             os.fsync(descriptor)
+            if file.exists():
+                _succeed_old_file(file, part, kind, reason_to_keep)
             part.replace(target)
         except BaseException as error:
             # An error of `write` names no file, and may be that of a temporary file on another disk.
@@ -84,7 +95,38 @@ def protect_inputs_and_stores(file: Path, inputs: Iterable[Path] = (), *, conten
             raise CannotDo(f"{written} is also the input: write the {content} to another file")
 
 
-def keep_old_file(file: Path) -> Path:
+def _mode_of_new_file(file: Path, kind: FileKind) -> int:
+    """Return the mode before the umask. It lets no one else read who cannot read the old file."""
+    mode = 0o600 if kind.is_private else 0o666
+    return mode & (file.stat().st_mode | 0o600) if file.exists() else mode
+
+
+def _succeed_old_file(
+    old: Path, new: Path, kind: FileKind, reason_to_keep: Callable[[Path], str | None]
+) -> None:
+    """Give `new` the permissions of an old file of its kind, and keep the old file if it is not outdated."""
+    is_empty = old.stat().st_size == 0
+    if is_empty or kind.includes(old):
+        reason = None if is_empty else reason_to_keep(new)
+        _copy_permissions(old.stat(), new)
+    else:
+        reason = f"is not {kind.name}"
+    if reason is not None:
+        warn(f"the old {old} {reason}, so it is kept as {_keep_old_file(old)}")
+
+
+def _copy_permissions(old: os.stat_result, new: Path) -> None:
+    for owner, group in ((-1, old.st_gid), (old.st_uid, -1)):
+        with suppress(OSError):  # only root may give a file away, and a user only to the user's own groups
+            os.chown(new, owner, group)
+    now, mode = new.stat(), stat.S_IMODE(old.st_mode)
+    if now.st_gid != old.st_gid:
+        mode &= ~stat.S_IRWXG
+    if stat.S_IMODE(now.st_mode) != mode:  # a file system without modes refuses any change
+        new.chmod(mode)
+
+
+def _keep_old_file(file: Path) -> Path:
     """Give a file that is about to be replaced the name `NAME~`, and return that path.
 
     If that name is taken by other content, the file gets `NAME.~2~`, `NAME.~3~` and so on.
@@ -93,8 +135,9 @@ def keep_old_file(file: Path) -> Path:
     kept = old.with_name(f"{old.name}~")
     numbers = count(2)
     while os.path.lexists(kept):
-        if not kept.is_symlink() and filecmp.cmp(old, kept, shallow=False):
-            return kept
+        with suppress(PermissionError):
+            if not kept.is_symlink() and filecmp.cmp(old, kept, shallow=False):
+                return kept
         kept = old.with_name(f"{old.name}.~{next(numbers)}~")
     try:
         kept.hardlink_to(old)  # so `file` exists at all times
@@ -145,23 +188,30 @@ def _real_path(file: Path) -> Path:
     return Path(os.path.realpath(file))  # `resolve` raises RuntimeError for a loop of links
 
 
-def _open_with_exclusive_lock(part: Path) -> int:
-    """Open or create a temporary file, lock it against other processes, and return its descriptor.
+def _create_with_exclusive_lock(part: Path, mode: int) -> int:
+    """Create a temporary file, lock it against other processes, and return its descriptor.
 
-    The file may be there from a process that was killed. Raises BlockingIOError if another process has the
-    lock.
+    A file that a killed process has left is removed first, since others may have it open. Raises
+    BlockingIOError if another process has the lock.
     """
     while True:
-        descriptor = os.open(part, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666)
+        is_left_over = os.path.lexists(part)
+        flags = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | (0 if is_left_over else os.O_EXCL)
+        try:
+            descriptor = os.open(part, flags, mode)
+        except FileExistsError:
+            continue
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            with suppress(FileNotFoundError):
+            with suppress(FileNotFoundError):  # its writer has just finished and renamed it
                 if os.path.samestat(part.stat(), os.fstat(descriptor)):
-                    return descriptor
+                    if not is_left_over:
+                        return descriptor
+                    part.unlink()
         except BaseException:
             os.close(descriptor)
             raise
-        os.close(descriptor)  # its writer has just finished and renamed it
+        os.close(descriptor)
 
 
 def _fsync_folder(folder: Path) -> None:

@@ -54,6 +54,20 @@ class RetentionParam(click.ParamType[int]):
             self.fail(f"{value!r} {error}", param, ctx)
 
 
+class BytesParam(click.ParamType[int]):
+    name = "SIZE"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        from ganger.domain.kube.quantities import to_whole_units
+
+        fault = f"{value!r} must be a size such as 100Gi"
+        try:
+            size = to_whole_units(value)
+        except ValueError:
+            self.fail(fault, param, ctx)
+        return size if size > 0 else self.fail(fault, param, ctx)
+
+
 class MomentParam(click.ParamType[str]):
     """An option for a log position, time or age."""
 

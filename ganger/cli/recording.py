@@ -7,7 +7,7 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from ipaddress import ip_address
 from threading import Event
 from typing import Final, Protocol, runtime_checkable
@@ -20,7 +20,10 @@ from ganger.domain.kube.times import rfc3339
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.record.progress import RecorderProgress
+from ganger.record.recorder import RETRY_S
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
+from ganger.store.errors import StoreFull
+from ganger.store.space import SpaceWatch
 from ganger.worker.clocks import wall_us
 from ganger.worker.cluster import Cluster
 
@@ -42,6 +45,21 @@ class RecorderOrScheduler(Protocol):
 @runtime_checkable
 class _HasSchedulerMetrics(Protocol):
     figures: SchedulerMetrics
+
+
+def begin_when_store_has_room(
+    begin: Callable[[], RecorderOrScheduler], pruning: Callable[[], AbstractContextManager[None]]
+) -> RecorderOrScheduler:
+    """Call `begin` until the store is not full. In a Pod that keeps failing, nobody could prune it."""
+    try:
+        return begin()
+    except StoreFull as error:
+        print_note(f"{error}; waiting for space, or for `ganger log prune`")
+    with pruning():
+        while True:
+            time.sleep(RETRY_S)
+            with suppress(StoreFull):
+                return begin()
 
 
 @contextmanager
@@ -71,6 +89,7 @@ def run_recorder_thread(
 def serve_metrics(
     cluster: Cluster,
     follower: RecorderOrScheduler,
+    space: SpaceWatch,
     host: str,
     port: int | None,
     *,
@@ -100,6 +119,7 @@ def serve_metrics(
         jobs=JobMetrics([cluster]),
         names_namespaces=names_namespaces,
         verifier=verifier,
+        space=space,
     )
     verifier.start()
     with closing(verifier), open_listener(host, port) as listener:
@@ -113,17 +133,18 @@ def serve_metrics(
 @contextmanager
 def prepare_http_server(
     settings: Settings, options: ServerOptions
-) -> Iterator[Callable[[RecorderOrScheduler], int]]:
+) -> Iterator[Callable[[RecorderOrScheduler, SpaceWatch], int]]:
     """Yield a function that runs the server. Invalid `options` fail before anything is recorded."""
     from ganger.api.server import bind_port_and_load_auth, serve
 
     with bind_port_and_load_auth(options, settings.cluster) as endpoint:
-        yield lambda follower: serve(
+        yield lambda follower, space: serve(
             settings.store,
             settings.cluster,
             endpoint,
             worker=False,
             recorder=follower.progress,
+            space=space,
             scheduler=_scheduler_metrics_or_none(follower),
         )
 

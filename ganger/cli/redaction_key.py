@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from ganger.cli.atomic_write import write_atomically
+from ganger.cli.file_kinds import PSEUDONYMS
 from ganger.questions.errors import CannotDo
 
 FORMAT = "ganger-pseudonyms"
@@ -49,5 +50,5 @@ class Codebook:
         if self.path is None:
             return
         content = _CodebookFile(codes=dict(sorted(codes.items())), format=FORMAT, version=1)
-        with write_atomically(self.path, private=True) as part:
+        with write_atomically(self.path, PSEUDONYMS) as part:
             part.write_bytes(msgspec.json.format(msgspec.json.encode(content), indent=1))

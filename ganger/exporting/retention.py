@@ -20,6 +20,7 @@ from ganger.report.cache_pruning import cache_after_cut
 from ganger.report.caches import make_pacer
 from ganger.store.chain import LogHead
 from ganger.store.damage import mark_damage_in, require_no_harm
+from ganger.store.databases.reserve import release_reserve
 from ganger.store.errors import DamagedEvent, DamageFound, StoreFull
 from ganger.store.report_cache import CacheUpdate
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
@@ -183,7 +184,8 @@ def _run_prune_loop(
             if pause_s > 1:
                 pause_s = min(pause_s, every_s)
                 continue
-            pruned = prune(cluster, cluster.log.position_at(cut), stop=make_pacer(stop))
+            with release_reserve(cluster.log.store.location):
+                pruned = prune(cluster, cluster.log.position_at(cut), stop=make_pacer(stop))
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
             notify(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")

@@ -108,6 +108,6 @@ def import_exported_log(settings: Settings, path: Path) -> "LogHead":
         open_configured_store(settings, create=True) as store,
     ):
         with progress_bar("importing") as bar:
-            head = import_log(store, settings.cluster, read_lines(source), progress=bar)
+            head = import_log(store, settings.cluster, read_lines(source), progress=bar, settled=True)
         build_caches_or_warn(store, [settings.cluster])
     return head

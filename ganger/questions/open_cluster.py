@@ -68,7 +68,7 @@ def open_for_dry_run(settings: Settings) -> Iterator[Cluster]:
     except StoreMissing:
         with TemporaryDirectory() as folder:
             empty = Settings(str(Path(folder) / "empty.db"), settings.cluster)
-            with open_for_writing(empty) as cluster:
+            with open_for_writing(empty, durable=False) as cluster:
                 yield cluster
         return
     try:

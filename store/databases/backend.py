@@ -72,8 +72,8 @@ class Backend(Protocol):
         """Write the rows in one round trip, without a lock; False if the stream has changed meanwhile."""
         ...
 
-    def disk_usage(self, connection: Connection) -> DiskUsage:
-        """Return the size of the store on disk, without the write-ahead log."""
+    def disk_usage(self, connection: Connection, *, by_table: bool = True) -> DiskUsage:
+        """Return the size of the store on disk, without the write-ahead log. `by_table` can be slow."""
         ...
 
     def translate_error(self, error: Exception, where: str) -> StoreError:

@@ -304,14 +304,14 @@ class PostgreSQL:
         with self._single.connect() as connection:
             return _write_in_one_statement(connection, rows)
 
-    def disk_usage(self, connection: Connection) -> DiskUsage:
+    def disk_usage(self, connection: Connection, *, by_table: bool = True) -> DiskUsage:
         rows = connection.exec_driver_sql(
             "SELECT name, pg_total_relation_size(name::regclass) AS size FROM unnest(%s::text[]) AS name"
             " WHERE to_regclass(name) IS NOT NULL",
             (list(metadata.tables),),
         )
         tables = {row.name: row.size for row in rows}
-        return DiskUsage(sum(tables.values()), None, tables)
+        return DiskUsage(sum(tables.values()), None, tables if by_table else {})
 
     def translate_error(self, error: Exception, where: str) -> errors.StoreError:
         cause = getattr(error, "orig", error)

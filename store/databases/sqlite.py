@@ -7,7 +7,7 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import cache
 from itertools import chain
 from pathlib import Path
@@ -15,17 +15,19 @@ from typing import Final
 from weakref import WeakValueDictionary
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event
-from sqlalchemy.exc import InvalidatePoolError, OperationalError
+from sqlalchemy.exc import InvalidatePoolError, OperationalError, SQLAlchemyError
 from sqlalchemy.pool import ConnectionPoolEntry
 
 from ganger.domain.events.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
 from ganger.store.databases.backend import DiskUsage
-from ganger.store.disks import is_disk_full, warn_once_of_network_disk
+from ganger.store.databases.delayed_call import DelayedCall
+from ganger.store.databases.reserve import Reserve
+from ganger.store.disks import is_disk_full, unsafe_file_system_of
 from ganger.store.errors import NotAStore, StoreLocked, StoreRemoved
 from ganger.store.fair_lock import FairLock
-from ganger.store.location import sqlite_path
+from ganger.store.location import ONE_HOST, sqlite_path
 from ganger.store.requirement_rows import UNMET_REQUIREMENTS
 from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import RowsToWrite, StreamRow
@@ -43,6 +45,8 @@ PAGE_SIZE = 8192
 WAL_LIMIT = 8 << 20
 """A write-ahead log of more bytes is copied into the file, and then shrinks to this size. It goes on growing
 during a long read, such as a backup."""
+CHECKPOINT_DELAY_S = 2.0
+"""So long after a write, it is copied into the file itself. So the file of an idle store has all events."""
 _APPENDS_PER_CHECK: Final = 8
 """To read the size of the write-ahead log before each append would make small appends a tenth slower."""
 
@@ -59,6 +63,8 @@ _BEGIN = "ganger_begin"
 
 _WAL_PATH = "ganger_wal_path"
 """Key in the `info` of a connection: the path of its write-ahead log."""
+_WAL_LIMIT = "ganger_wal_limit"
+"""Key in the `info` of a connection: WAL_LIMIT, or less on a small volume."""
 
 _STREAM_ROW = (
     "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage FROM streams WHERE name = ?"
@@ -153,7 +159,7 @@ class WriteQueue:
     def _checkpoint_if_due(self, writer: Connection) -> None:
         if self._writes_until_check == 0:
             self._writes_until_check = _APPENDS_PER_CHECK
-            if _size_of(writer.info[_WAL_PATH]) > WAL_LIMIT:
+            if _size_of(writer.info[_WAL_PATH]) > writer.info[_WAL_LIMIT]:
                 _checkpoint_under_write_lock(writer)
         self._writes_until_check -= 1
 
@@ -167,10 +173,17 @@ def _checkpoint_under_write_lock(writer: Connection) -> None:
 
     If the file cannot grow, the log keeps the pages, and may still have room for a prune.
     """
-    with writer.engine.connect() as other, suppress(sqlite3.OperationalError):
-        _driver_of(other).execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+    _copy_wal_into_file(writer)
     _driver_of(writer).execute("ROLLBACK")
     _driver_of(writer).execute("BEGIN IMMEDIATE")
+
+
+def _copy_wal_into_file(writer: Connection) -> bool:
+    """Return whether all was copied. Readers of an older state, or a full disk, can prevent that."""
+    with writer.engine.connect() as other, suppress(sqlite3.OperationalError):
+        is_busy, pages, copied = _driver_of(other).execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+        return not is_busy and pages == copied
+    return False
 
 
 _queues: WeakValueDictionary[tuple[int, str], WriteQueue] = WeakValueDictionary()
@@ -255,8 +268,17 @@ class SQLite:
         self._timeout_s = float(str(url.query.get("timeout", BUSY_TIMEOUT_S)))
         self._write_queue = _write_queue_of(self._where)
         self._path, self._read_only = path and path.resolve(), read_only
-        if self._path and durable:
-            warn_once_of_network_disk(self._path.parent)
+        is_lasting = durable and not read_only
+        if is_lasting and (kind := unsafe_file_system_of(url)):
+            raise errors.StoreReadOnly(
+                f"the store {self._where} is on a network file system ({kind}), where a second machine could "
+                "damage it: use a local disk or PostgreSQL. If only this machine uses it, give the store as "
+                f"'sqlite:///{self._where}?{ONE_HOST}=true'"
+            )
+        url = url.difference_update_query([ONE_HOST])
+        self._reserve = Reserve(self._path, WAL_LIMIT) if self._path and is_lasting else None
+        wal_limit = WAL_LIMIT if self._reserve is None else self._reserve.wal_limit
+        self._upkeep = DelayedCall(self._checkpoint_and_reserve, CHECKPOINT_DELAY_S) if is_lasting else None
         unwritten = self._path if read_only else None
         uri_options = {} if unwritten is None else _uri_options_if_unwritable(unwritten)
         if unwritten and uri_options:
@@ -282,10 +304,13 @@ class SQLite:
             except UnicodeDecodeError as error:  # SQLite's message quotes the damaged part of the schema
                 raise sqlite3.DatabaseError(f"{_NOT_UTF8}: {error}") from error
             connection.execute("PRAGMA foreign_keys = ON")
+            # Some builds zero each freed page, so that a prune would need as much space as it frees.
+            connection.execute("PRAGMA secure_delete = FAST")
             (file,) = connection.execute("SELECT CAST(file AS BLOB) FROM pragma_database_list").fetchone()
             record.info[_WAL_PATH] = f"{os.fsdecode(file)}-wal"
+            record.info[_WAL_LIMIT] = wal_limit
             connection.execute("PRAGMA wal_autocheckpoint = 0")  # see _checkpoint_under_write_lock
-            connection.execute(f"PRAGMA journal_size_limit = {WAL_LIMIT}")
+            connection.execute(f"PRAGMA journal_size_limit = {wal_limit}")
             # Not `mode=ro`: such a connection cannot remove the -wal and -shm files when it closes.
             connection.execute(f"PRAGMA query_only = {read_only}")
 
@@ -294,10 +319,32 @@ class SQLite:
             _fail_if_file_changes(self.engine, unwritten)
 
     def close(self) -> None:
+        if self._upkeep is not None:
+            self._upkeep.flush()  # SQLite does that only for the last connection of all processes
         self.engine.dispose()
 
-    def write_transaction(self) -> AbstractContextManager[Connection]:
-        return self._write_queue.write_transaction(self._kept, self._where, self._timeout_s)
+    @contextmanager
+    def write_transaction(self) -> Iterator[Connection]:
+        with self._write_queue.write_transaction(self._kept, self._where, self._timeout_s) as connection:
+            yield connection
+        if self._upkeep is not None:
+            self._upkeep.request()
+
+    def fill_reserve_if_needed(self) -> None:
+        if self._reserve is not None:
+            self._reserve.fill_if_needed()
+
+    def _checkpoint_and_reserve(self) -> bool:
+        """Return False if it should be tried again. A store that fails is reported by its next write."""
+        try:
+            with self._write_queue.write_transaction(self._kept, self._where, self._timeout_s) as writer:
+                is_copied = _copy_wal_into_file(writer)
+        except (errors.StoreError, sqlite3.Error, SQLAlchemyError) as error:
+            code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+            return not (isinstance(error, StoreLocked) or code == sqlite3.SQLITE_BUSY)
+        if is_copied:
+            self.fill_reserve_if_needed()
+        return is_copied
 
     def listen_for_appends(self) -> FilePoller:
         pooled = self.engine.raw_connection()
@@ -355,12 +402,12 @@ class SQLite:
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
         raise NotImplementedError("SQLite appends under its lock")
 
-    def disk_usage(self, connection: Connection) -> DiskUsage:
+    def disk_usage(self, connection: Connection, *, by_table: bool = True) -> DiskUsage:
         run = connection.exec_driver_sql
         size, pages, free = run(
             "SELECT * FROM pragma_page_size, pragma_page_count, pragma_freelist_count"
         ).one()
-        has_dbstat = run("SELECT sqlite_compileoption_used('ENABLE_DBSTAT_VTAB')").scalar()
+        has_dbstat = by_table and run("SELECT sqlite_compileoption_used('ENABLE_DBSTAT_VTAB')").scalar()
         tables = {row.tbl_name: row.size for row in run(_TABLE_SIZES)} if has_dbstat else {}
         return DiskUsage(pages * size, free * size, tables)
 
@@ -532,6 +579,10 @@ class ReplacedFileGuard:
             self._wal = None
         if inode is None and not self.may_create:
             raise StoreRemoved(f"the store {self._path} was removed")
+        if inode is None:
+            # SQLite gives its other files the same mode, and reports a file that cannot be created.
+            with suppress(OSError):
+                Path(self._path).touch(0o600, exist_ok=False)
         record.info["file"] = inode
 
     def _check_file_on_checkout(

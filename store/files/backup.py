@@ -5,7 +5,8 @@ A backup is JSON lines, compressed with zstd:
 - a header: `format` (`ganger-backup`), `version`, the `oldestRelease` that may restore it, and the numbers of
   `clusters` and of `events`;
 - for each cluster, a line with its `name`, the `epoch` of its lease, `origin` if it is a fork, the number of
-  its `keys`, in `recorder` what a recorder needs to resume, and the `removed_damage` of prunes and salvages;
+  its `keys`, in `recorder` what a recorder needs to resume, the `removed_damage` of prunes and salvages,
+  and whether it is `settled`;
 - then its log, as a `ganger-log` file (docs/reference/log-format.md);
 - then a line for each idempotency key: `key`, the positions `first` and `last` of its batch, and the `digest`
   of what was asked;
@@ -48,6 +49,7 @@ from ganger.store.files.archive import (
 )
 from ganger.store.files.compression import open_decompressed, read_lines
 from ganger.store.files.importing import CHUNK, import_in_transaction
+from ganger.store.leases import is_settled, mark_as_settled
 from ganger.store.log import EventLog
 from ganger.store.releases import (
     BASELINE,
@@ -84,6 +86,7 @@ PositionCallback = Callable[[int], None]
 """Reports the progress in one cluster: called with its position."""
 
 Line = TypeVar("Line", bound=msgspec.Struct)
+Found = TypeVar("Found")
 
 
 class BackedUpCluster(NamedTuple):
@@ -134,7 +137,8 @@ class _ClusterHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     """The line that precedes each cluster's log in a backup.
 
     `keys` counts the idempotency keys after the log, and `epoch` is the lease epoch. `origin` is set for a
-    fork. `recorder` is the saved state from which a recorder resumes.
+    fork. `recorder` is the saved state from which a recorder resumes. `settled` is set if a server has
+    nothing to add to the log, as after an import.
     """
 
     epoch: int
@@ -143,6 +147,7 @@ class _ClusterHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     origin: ForkOrigin | None
     recorder: list[_RecorderPage] = []
     removed_damage: tuple[Damage, ...] = ()
+    settled: bool = False
 
 
 class _IdempotencyKeyLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -254,6 +259,26 @@ def check_backup(file: BinaryIO, *, progress: Progress | None = None) -> None:
     _for_each_cluster(file, verify_cluster, progress)
 
 
+def skim_backup(file: BinaryIO, look: Callable[[str, Archive], Found]) -> dict[str, Found]:
+    """Return what `look` finds in each cluster. Events that it leaves unread are not decoded, to save time.
+
+    Raises BadBackup.
+    """
+    found = {}
+    try:
+        lines = _BackupReader(file)
+        for _ in range(_parse_header(next(lines)).clusters):
+            cluster = lines.decode_next_line(_ClusterHeader)
+            first = next(lines)
+            rest = islice(lines, parse_header(first).line_count)
+            found[cluster.name] = look(cluster.name, read_archive(chain([first], rest)))
+            deque(chain(rest, islice(lines, cluster.keys)), maxlen=0)
+        lines.verify_final_hash()
+    except BadArchive as error:
+        raise BadBackup(f"this backup is damaged: {error}") from error
+    return found
+
+
 def restore_backup(
     store: Store, file: BinaryIO, *, progress: Progress | None = None
 ) -> list[BackedUpCluster]:
@@ -276,6 +301,8 @@ def restore_backup(
             _write_idempotency_keys(connection, row.id, keys)
             _write_recorder_pages(connection, row.id, cluster.recorder)
             write_removed_damage(connection, cluster.name, cluster.removed_damage)
+            if cluster.settled:
+                mark_as_settled(connection, cluster.name)
             lease = update(streams).where(streams.c.id == row.id)
             connection.execute(lease.values(lease_epoch=cluster.epoch + RESTORE_EPOCH_OFFSET))
             saved.append(BackedUpCluster(cluster.name, LogHead(row.position, row.hash, row.at_us)))
@@ -363,6 +390,7 @@ def _read_cluster_header(connection: Connection, stream: _StreamHead, ends: dict
             _RecorderPage(at=row.at_us, body=row.body, number=row.number) for row in connection.execute(pages)
         ],
         removed_damage=join_adjacent([*read_mark(connection, stream.name).removed, *stream.damage]),
+        settled=is_settled(connection, stream.name) and not stream.lacks_end,
     )
 
 

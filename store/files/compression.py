@@ -71,9 +71,13 @@ def is_exported_log(path: Path) -> bool:
     return _has_format(path, b"ganger-log")
 
 
+def is_backup(path: Path) -> bool:
+    return _has_format(path, b"ganger-backup")
+
+
 def reject_backup(path: Path, given: Path) -> None:
     """Raise WrongKindOfFile if `path` is a backup. `given` is the user's name for it."""
-    if _has_format(path, b"ganger-backup"):
+    if is_backup(path):
         raise WrongKindOfFile(
             f"{given} is a backup: restore it with `ganger db restore {shlex.quote(str(given))}"
             " --store restored.db`, then use --store restored.db"

@@ -12,6 +12,7 @@ from ganger.store.chain import LogHead
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.files.archive import Archive, EventWithEnvelope, read_archive
+from ganger.store.leases import mark_as_settled
 from ganger.store.rows import StreamRow
 from ganger.store.verify import Progress
 
@@ -29,17 +30,20 @@ def import_log(
     *,
     origin: ForkOrigin | None = None,
     progress: Progress | None = None,
+    settled: bool = False,
 ) -> LogHead:
     """Import an archive into `stream`, which must be empty, in one transaction; return its head.
 
     The events retain their positions, bytes and hashes, so the head hash is that of the exported log.
     `origin` names the stream of which it is a fork. `source` is read while the stream is locked, so reading
     it must not take long. Raises StreamNotEmpty; or BadArchive, with line and position, and then nothing is
-    imported.
+    imported. A server adds nothing to a `settled` stream until someone else does.
     """
     archive = read_archive(source)
     with store.write_transaction() as connection:
         row = import_in_transaction(store, connection, stream, archive, origin=origin, progress=progress)
+        if settled:
+            mark_as_settled(connection, stream)
     store.change_feed.announce_append(stream, row.position)
     return LogHead(row.position, row.hash, row.at_us)
 

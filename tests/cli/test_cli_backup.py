@@ -19,8 +19,9 @@ KILLED = """
 import os, signal
 from pathlib import Path
 from ganger.cli.atomic_write import write_atomically
+from ganger.cli.file_kinds import BACKUP
 
-with write_atomically(Path("b"), private=True) as part:
+with write_atomically(Path("b"), BACKUP) as part:
     part.write_bytes(b"half")
     os.kill(os.getpid(), signal.SIGKILL)
 """
@@ -74,7 +75,7 @@ def test_existing_backup_is_replaced_only_by_a_complete_one(
     assert b"File too large" in full.stderr
     assert (folder / "b").read_text() == "older"
     assert sorted(path.name for path in folder.iterdir() if path.name.startswith(".")) == []
-    ganger.out("db", "backup", "link")
+    assert "kept as" in ganger("db", "backup", "link").err
     assert (folder / "link").is_symlink()
     assert ganger("--store", "new.db", "db", "restore", "b").code == 0
 
@@ -106,7 +107,7 @@ def test_concurrent_backup_to_the_same_file_is_refused(memory_cluster: MemoryClu
     assert writing.stdout.readline() == b"\n"
     assert ganger.error("db", "backup", "b") == "error: b is being written by another process"
     writing.communicate(b"\n")
-    ganger.out("db", "backup", "b")
+    assert ganger("db", "backup", "b").code == 0
 
 
 @pytest.mark.parametrize(

@@ -4,15 +4,19 @@ import json
 import re
 import shutil
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
 from ganger.api.clusters import Clusters
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import open_store
+from ganger.store.leases import UNSETTLED, acquire, release
 from ganger.testing.manifests import node
-from ganger.worker.clocks import VirtualClock
+from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Worker
+from ganger.worker.pool import Pool
 from support.commands.serving import serving
 from support.commands.ui_process import client_of, running_ui, stop
 from support.paths import REPO
@@ -142,7 +146,31 @@ def test_server_warns_before_it_continues_an_old_simulation(
 ):
     assert ganger("log", "import", str(file)).code == 0
     with closing(open_store("ganger.db", create=False)) as store:
+        release(store, {acquire(store, "default", "run"): UNSETTLED})  # as `ganger run` leaves it
         state = Cluster.open(store, "default", clock=VirtualClock(0)).state
         clock = VirtualClock(state.at + rest_s * SECOND)
         Clusters(store, "default", clock=lambda: clock, work=schedules).close()
     assert caplog.text.count(f"at position {state.position}, is 24h old. This server continues") == warnings
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_server_schedules_an_imported_log_only_after_a_change(ganger, is_restored):
+    assert ganger("log", "import", str(SLOW_TO_END)).code == 0
+    if is_restored:
+        ganger.out("db", "backup", "saved")
+        Path("ganger.db").unlink()
+        ganger.out("db", "restore", "saved")
+
+    def events_added_by_workers():
+        with closing(open_store("ganger.db", create=False)) as store:
+            cluster = Cluster.open(store, "default", clock=SystemClock())
+            before = cluster.position
+            pool = Pool(store, lambda _: Worker(cluster))
+            while pool.process_next_item():
+                pass
+            pool.stop()
+            return cluster.log.head().position - before
+
+    assert events_added_by_workers() == 0
+    assert ganger("apply", "-f", "-", stdin=json.dumps(node("new"))).code == 0
+    assert events_added_by_workers() > 0

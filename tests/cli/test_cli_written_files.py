@@ -1,18 +1,28 @@
-"""No command destroys its input or a store, and `log export` destroys no other log."""
+"""No command destroys its input, a store, a file of another kind, or the only copy of a history."""
 
 import errno
 import gzip
+import json
+import os
 import shutil
+import stat
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from itertools import product
 from pathlib import Path
 
 import pytest
 
+from ganger.cli import file_kinds
+from ganger.cli.atomic_write import write_atomically
+from ganger.sources.reading.dump_writer import write_dump
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
+from ganger.store.files.compression import open_archive
 from support.commands.cli_world import Ganger, MemoryCluster
 from support.commands.serving import serving
-from support.objects.build import pod
+from support.objects.build import node, pod
 
 INCIDENTS = Path(__file__).parents[2] / "examples" / "incidents"
 INCIDENT = (INCIDENTS / "too-few-gpus.jsonl").read_bytes()
@@ -85,8 +95,10 @@ def test_export_keeps_a_log_that_the_pruned_log_does_not_continue(
     assert "kept as log~" in ganger(*export, "log").err
     assert "kept as whole~" in ganger(*export, "whole").err
     memory_cluster.apply(pod("new"))
+    assert "which this log lacks, so it is kept as nightly~" in ganger(*export, "nightly").err
+    memory_cluster.apply(pod("newer"))
     assert ganger(*export, "nightly").code == 0
-    assert kept_files() == {"log~": old, "whole~": whole, "archive~": archive}
+    assert kept_files() == {"log~": old, "whole~": whole, "archive~": archive, "nightly~": whole}
 
 
 def test_backup_keeps_an_exported_log_but_no_earlier_backup(
@@ -178,3 +190,139 @@ def test_export_spares_the_file_on_standard_input(folder: Path) -> None:
         result = subprocess.run(words, stdin=log, capture_output=True, check=False)
     assert b"is also the input" in result.stderr
     assert Path("log").read_bytes() == INCIDENT
+
+
+def add_nodes(ganger: Ganger, *names: str, store: str = "ganger.db", cluster: str = "default") -> None:
+    for name in names:
+        ganger.out("--store", store, "--cluster", cluster, "apply", "-f", "-", stdin=json.dumps(node(name)))
+
+
+def prune_all(ganger: Ganger, store: str = "ganger.db") -> None:
+    head = ganger.out("--store", store, "log", "head").split()[0]
+    assert ganger("--store", store, "log", "prune", "--before", head).code == 0
+
+
+def test_export_keeps_a_log_of_which_only_the_first_event_was_pruned(ganger: Ganger) -> None:
+    add_nodes(ganger, "a", "b")
+    ganger("log", "export", "log")
+    prune_all(ganger)
+    assert "kept as log~" in ganger("log", "export", "log").err
+
+
+@pytest.mark.parametrize("other", ["empty", "longer", "pruned", "behind", "forked", "lacks a cluster"])
+def test_backup_refuses_to_replace_another_history(ganger: Ganger, other: str) -> None:
+    add_nodes(ganger, "a")
+    ganger.out("db", "backup", "first")
+    add_nodes(ganger, "b", cluster="second" if other == "lacks a cluster" else "default")
+    ganger.out("db", "backup", "nightly")
+    old = Path("nightly").read_bytes()
+    is_restored = other in ("behind", "forked", "lacks a cluster")
+    ganger.out("--store", "new.db", "db", *(("restore", "first") if is_restored else ("upgrade",)))
+    if other in ("longer", "pruned", "forked"):
+        add_nodes(ganger, *"wxyz", store="new.db")
+    if other == "pruned":
+        prune_all(ganger, "new.db")
+    assert "store new.db does not continue" in ganger.error("--store", "new.db", "db", "backup", "nightly")
+    assert Path("nightly").read_bytes() == old
+    assert not list(Path().glob(".part-*"))
+
+
+@pytest.mark.parametrize("added", ["", "c", "cde"])
+def test_backup_replaces_one_that_it_continues_after_a_prune(ganger: Ganger, added: str) -> None:
+    add_nodes(ganger, "a", "b")
+    ganger.out("db", "backup", "nightly")
+    add_nodes(ganger, *added)
+    prune_all(ganger)
+    ganger.out("db", "backup", "nightly")
+    assert kept_files() == {}
+    ganger.out("--store", "new.db", "db", "restore", "nightly")
+    assert ganger.out("--store", "new.db", "log", "export") == ganger.out("log", "export")
+
+
+@pytest.mark.parametrize("doubt", ["nothing in common", "cut off", "salvage"])
+def test_backup_keeps_one_that_it_cannot_vouch_for(ganger: Ganger, doubt: str) -> None:
+    add_nodes(ganger, "a")
+    ganger.out("db", "backup", "nightly")
+    if doubt == "cut off":
+        os.truncate("nightly", Path("nightly").stat().st_size - 20)
+    if doubt == "nothing in common":
+        ganger.out("delete", "node", "a")
+        add_nodes(ganger, "b", "c")
+        prune_all(ganger)
+    old = Path("nightly").read_bytes()
+    result = ganger("db", "backup", "nightly", *["--salvage"] * (doubt == "salvage"))
+    assert (result.code, kept_files()) == (0, {"nightly~": old})
+
+
+@pytest.fixture
+def write(ganger: Ganger) -> Iterator[Callable[[str, str], None]]:
+    """A function that writes a file of a kind in `KINDS`, with the umask 022."""
+    before = os.umask(0o022)
+    add_nodes(ganger, "a")
+    Path("it.yaml").write_text("name: empty\nsteps: []\n")
+    Path("trace").mkdir()
+    Path("trace/nodes.csv").write_text("name,cpu_milli,memory_mib,gpu,gpu_model\nn,9000,9000,8,A100\n")
+    Path("trace/jobs.csv").write_text(
+        "job,submit_s,duration_s,pods,min_count,cpu_milli,memory_mib,gpu\nj,0,60,1,1,1000,1024,4\n"
+    )
+    Path("node.json").write_text(json.dumps(node("a")))
+
+    def write(kind: str, name: str) -> None:
+        if kind != "dump":
+            assert ganger(*kind.split(), name).code == 0
+            return
+        with (
+            open_file_source(Path("node.json"), "node.json", ReadTally()) as source,
+            write_atomically(Path(name), file_kinds.DUMP) as part,
+            open_archive(part, "w") as out,
+        ):
+            write_dump(source, out)
+
+    yield write
+    os.umask(before)
+
+
+KINDS = {
+    "db backup": 0o600,
+    "log export": 0o600,
+    "dump": 0o600,
+    "plan trace --workers 1 --chart": 0o644,
+    "test it.yaml --junit": 0o644,
+}
+
+
+def mode_of(name: str | Path) -> int:
+    return stat.S_IMODE(Path(name).stat().st_mode)
+
+
+def test_each_kind_of_file_replaces_only_its_own_kind(write: Callable[[str, str], None]) -> None:
+    contents = {"notes": b"notes", "kubectl": b'{"apiVersion":"v1","kind":"List","items":[\n]}\n'}
+    for kind in KINDS:
+        write(kind, "sample")
+        contents[kind] = Path("sample").read_bytes()
+        Path("sample").unlink()
+    for number, (kind, old) in enumerate(product(KINDS, contents)):
+        Path(f"file{number}").write_bytes(contents[old])
+        write(kind, f"file{number}")
+        assert kept_files().get(f"file{number}~") == (None if kind == old else contents[old]), (kind, old)
+
+
+@pytest.mark.parametrize(("kind", "mode"), [*KINDS.items(), ("log export --redact", 0o644)])
+def test_a_new_file_has_the_mode_of_its_kind_and_a_replaced_one_keeps_its_own(
+    write: Callable[[str, str], None], kind: str, mode: int
+) -> None:
+    Path(".part-file").write_text("left by a killed command")
+    write(kind, "file")
+    assert mode_of("file") == mode
+    for chosen in (0o640, 0o400):
+        Path("file").chmod(chosen)
+        write(kind, "file")
+        assert mode_of("file") == chosen
+
+
+def test_an_unredacted_export_does_not_take_the_mode_of_a_redacted_one(
+    write: Callable[[str, str], None],
+) -> None:
+    write("log export --redact", "file")
+    write("log export", "file")
+    assert (mode_of("file"), mode_of("file~")) == (0o600, 0o644)

@@ -182,6 +182,20 @@ tests:
           - exp_labels: {severity: critical, cluster: prod}
             exp_annotations: {summary: "The log of prod is damaged. Run `ganger log verify`."}
       - {eval_time: 2m, alertname: GangerLogDamaged, exp_alerts: []}
+  - name: a store alerts when less than a fifth is free, and not if its capacity is unknown
+    interval: 1m
+    input_series:
+      - {series: 'ganger_store_free_bytes{cluster="prod"}', values: 21x9 19x9 50}
+      - {series: 'ganger_store_capacity_bytes{cluster="prod"}', values: 100x20}
+      - {series: 'ganger_store_used_bytes{cluster="test"}', values: 100x20}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: GangerStoreFillsUp, exp_alerts: []}
+      - eval_time: 16m
+        alertname: GangerStoreFillsUp
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod}
+            exp_annotations: {summary: The store of prod has only 19% of its space left.}
+      - {eval_time: 20m, alertname: GangerStoreFillsUp, exp_alerts: []}
   - name: bindings that fail every ten minutes alert, and one that fails does not
     interval: 1m
     input_series:

@@ -76,6 +76,7 @@ CHANGED = {
 
 def _helm(verb: str, values: Any, *options: str, chart: Path = CHART) -> subprocess.CompletedProcess[str]:
     command = ["helm", verb, "any", chart, "--values=-", *options]
+    values = {"retain": ""} | values
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
 
 
@@ -103,6 +104,14 @@ def _pod(objects: dict[str, Any], component: str) -> Any:
 def test_chart_renders_the_same_objects_as_kustomize(values: Any, folder: Path) -> None:
     """But for the Namespace, in which helm keeps its release."""
     assert _rendered(values) == _by_name(each for each in kustomized(folder) if each["kind"] != "Namespace")
+
+
+def test_events_are_deleted_only_if_the_user_chooses_that() -> None:
+    run = subprocess.run(["helm", "template", CHART], capture_output=True, text=True, check=False)
+    assert "retain: Required value" in run.stderr
+    assert not [each for each in (REPO / "deploy").rglob("*.yaml") if "--retain=9" in each.read_text()]
+    pod = _pod(_rendered({"retain": "90d", "store": {"capacity": "1.5Ti"}}), "scheduler")
+    assert {"--retain=90d", "--store-capacity=1.5Ti"} <= set(pod["spec"]["containers"][0]["args"])
 
 
 def test_chart_can_omit_the_right_to_read_the_autoscalers_status() -> None:

@@ -15,6 +15,7 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
+from ganger.api.monitoring.space_metrics import SpaceMetrics
 from ganger.domain.kube.kinds import kind_of
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.interpreting.findings.finding import Outlook
@@ -23,6 +24,7 @@ from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.log import EventLog
+from ganger.store.space import StoreSpace
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.changing_api_server import ChangingApiServer
@@ -66,6 +68,10 @@ def verification_families(folder):
         return DamageMetrics(verifier).collect()
 
 
+def space_families():
+    return SpaceMetrics("prod", SimpleNamespace(latest=StoreSpace(1, 1, 2))).collect()
+
+
 def metric_table(families):
     rows = []
     for family in families:
@@ -97,6 +103,7 @@ def test_metrics_reference_has_every_metric_and_alert(tmp_path, golden_page):
         "scheduling": metric_table(each for each in scheduler if each.name in of_server),
         "scheduler": metric_table(each for each in scheduler if each.name not in of_server),
         "verification": metric_table(verification_families(tmp_path)),
+        "space": metric_table(space_families()),
         "alerts": alert_table(),
     }
     page = REFERENCE / "metrics.md"

@@ -5,6 +5,7 @@ import re
 import sqlite3
 import sys
 from collections.abc import Callable
+from contextlib import closing, nullcontext
 from pathlib import Path
 from urllib.parse import quote
 
@@ -15,7 +16,7 @@ from sqlalchemy import text
 from ganger.domain.errors import GangerError
 from ganger.store import errors
 from ganger.store.databases.sqlite import PAGE_SIZE
-from ganger.store.engine import Store, open_store, schema_versions, upgrade_store
+from ganger.store.engine import Store, is_current_and_writable, open_store, schema_versions, upgrade_store
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import metadata
@@ -201,13 +202,11 @@ def test_sql_ascii_client_encoding_is_rejected(postgres_url: str) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists its mounts in a file")
-@pytest.mark.parametrize(("kind", "warnings"), [("nfs4", 1), ("fuse.sshfs", 1), ("ext4", 0), ("fuse", 0)])
-def test_a_network_file_system_gets_one_warning(
-    sqlite_path: Path,
-    kind: str,
-    warnings: int,
-    monkeypatch: pytest.MonkeyPatch,
-    caplog: pytest.LogCaptureFixture,
+@pytest.mark.parametrize(
+    ("kind", "is_refused"), [("nfs4", True), ("fuse.sshfs", True), ("ext4", False), ("fuse", False)]
+)
+def test_a_network_file_system_is_written_only_on_request(
+    sqlite_path: Path, kind: str, is_refused: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The mounts are those of this machine, with other types. Only the store's mount has the type `kind`."""
     device, mounts = sqlite_path.stat().st_dev, sqlite_path.with_name("mountinfo")
@@ -219,10 +218,25 @@ def test_a_network_file_system_gets_one_warning(
         "".join(re.sub(r" - \S+", f" - {kind if own in line else 'cifs'}", line) for line in lines)
     )
     monkeypatch.setattr("ganger.store.disks._MOUNTS", mounts)
-    for read_only in (True, False):
-        open_store(sqlite_path, create=False, read_only=read_only).close()
-    assert len(caplog.messages) == warnings
-    assert all(f"{sqlite_path.parent} is on a network file system" in line for line in caplog.messages)
+    new = sqlite_path.with_name("new.db")
+    for path in (sqlite_path, new):
+        with (
+            pytest.raises(errors.StoreReadOnly, match="network file system") if is_refused else nullcontext()
+        ):
+            open_store(path, create=True).close()
+    assert new.exists() == is_current_and_writable(str(sqlite_path)) == (not is_refused)
+    open_store(sqlite_path, create=False, read_only=True).close()
+    with closing(open_store(f"sqlite:///{new}?one_host=true", create=True)) as store:
+        assert EventLog(store, "default").append([draft()], at=1).last == 1
+
+
+def test_only_the_owner_can_read_a_new_store_and_an_old_one_keeps_its_mode(tmp_path: Path) -> None:
+    for mode in (0o600, 0o640):
+        with closing(open_store(tmp_path / "g.db", create=True)) as store:
+            EventLog(store, "default").append([draft()], at=1)
+            modes = {each.name: each.stat().st_mode & 0o777 for each in tmp_path.iterdir()}
+        assert modes == dict.fromkeys(("g.db", "g.db-wal", "g.db-shm"), mode)
+        (tmp_path / "g.db").chmod(0o640)
 
 
 def test_locked_sqlite_file_raises_store_locked_on_append_but_is_readable(sqlite_path: Path) -> None:

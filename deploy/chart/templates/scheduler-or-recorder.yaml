@@ -62,6 +62,12 @@ spec:
             {{- if $kinds }}
             - --kinds=/etc/ganger/kinds/kinds.yaml
             {{- end }}
+            {{- with .Values.store.capacity }}
+            - --store-capacity={{ . }}
+            {{- end }}
+            {{- if kindIs "invalid" .Values.retain }}
+            {{- fail "retain: Required value: give an age such as 90d to delete older events, or \"\" to keep all" }}
+            {{- end }}
             {{- with .Values.retain }}
             - --retain={{ . }}
             {{- end }}

@@ -1,17 +1,16 @@
 """`ganger db`."""
 
-import sys
-from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING
 
 import click
 
 from ganger.cli.console import print_json
 from ganger.cli.options import output_option, pass_settings
 from ganger.cli.source.flags import DurationParam, hint_command
-from ganger.questions.notes import print_note, progress_bar, warn
+from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import STDIO_PATH, Settings
 
 if TYPE_CHECKING:
@@ -35,16 +34,18 @@ def command() -> None:
 def backup(settings: Settings, file: Path, salvage: bool) -> None:
     """Write all clusters of the store to FILE, or to standard output for -.
 
-    Servers may keep writing: the backup contains the store as it was when the command began. An existing FILE
-    is replaced only when the backup is complete. Only you can read FILE.
+    Servers may keep writing: the backup contains the store as it was when the command began. The new backup
+    replaces an old one only when it is complete, and never replaces the backup of another history. A FILE of
+    another kind is kept as FILE~. Only you can read a new FILE.
     """
+    from ganger.cli.backup_file import open_backup_file
     from ganger.questions.errors import CannotDo
     from ganger.questions.open_cluster import open_configured_store
     from ganger.store.files.backup import write_backup
 
     with (
         open_configured_store(settings, create=False) as store,
-        _open_backup_output(file) as out,
+        open_backup_file(file, store, is_salvage=salvage) as out,
         progress_bar("saving") as bar,
     ):
         saved = write_backup(store, out, progress=bar, salvage=_salvage_and_print_loss if salvage else None)
@@ -235,24 +236,6 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
         loss += ". Start the recorder or scheduler on an empty store: it lists the cluster again"
     print_note(f"cluster {log.stream!r} is damaged at position {part.damage[0].first}. The backup {loss}")
     return part
-
-
-@contextmanager
-def _open_backup_output(file: Path) -> Iterator[BinaryIO]:
-    """Open a zstd stream to `file`, or to standard output for `-`."""
-    from ganger.cli.atomic_write import keep_old_file, write_atomically
-    from ganger.cli.export_file import read_header_if_log
-    from ganger.store.files.compression import open_zstd_writer
-
-    if file == STDIO_PATH:
-        with open_zstd_writer(sys.stdout.buffer, close=False) as out:
-            yield out
-        return
-    with write_atomically(file, private=True) as part:
-        with open_zstd_writer(part.open("wb")) as out:
-            yield out
-        if read_header_if_log(file) is not None:
-            warn(f"the old {file} is an exported log, so it is kept as {keep_old_file(file)}")
 
 
 def _print_log_heads_table(saved: "Sequence[BackedUpCluster]") -> None:

@@ -52,6 +52,7 @@ def command(
     images, conditions and messages, so read it before you share it.
     """
     from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
+    from ganger.cli.file_kinds import DUMP
     from ganger.interpreting.workloads.read_scope import summarize_missing_rights
     from ganger.questions.notes import format_kind_counts
     from ganger.sources.api_server.opening import open_live_cluster_source
@@ -77,7 +78,7 @@ def command(
                 whole.seek(0)
                 shutil.copyfileobj(whole, sys.stdout.buffer)
         else:
-            with write_atomically(output, private=True) as part, open_archive(part, "w") as file:
+            with write_atomically(output, DUMP) as part, open_archive(part, "w") as file:
                 saved, lacks = write_dump(source, file, tally.declarations)
     for sentence in (
         f"saved {format_kind_counts(saved) or 'no objects'}",

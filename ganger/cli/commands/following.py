@@ -1,7 +1,7 @@
 """The options and background threads that `ganger record` and `ganger schedule` share."""
 
 from collections.abc import Callable
-from contextlib import closing, nullcontext
+from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import fields
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -28,6 +28,10 @@ KEEP_ALL_WARNING = (
     "stay in the log, and everyone who can read the store can see them"
 )
 
+UNSEEN_DISK_NOTE = (
+    "the log keeps all events, and ganger cannot see the disk of the database: give --store-capacity to be "
+    "warned before it is full"
+)
 
 _OPTIONS = (
     options.kinds_option,
@@ -64,6 +68,11 @@ _OPTIONS = (
         help="Prune events older than this, such as 30d. Default: keep all.",
     ),
     click.option(
+        "--store-capacity",
+        type=options.BytesParam(),
+        help="Warn before the store reaches this size, such as 100Gi. ganger cannot see PostgreSQL's disk.",
+    ),
+    click.option(
         "--serve",
         "serves",
         is_flag=True,
@@ -92,6 +101,7 @@ def run_recorder_until_signal(
     metrics_host: str,
     metrics_namespaces: bool,
     retain: int | None,
+    store_capacity: int | None,
     serves: bool,
     serving: ServerOptions,
 ) -> None:
@@ -111,6 +121,7 @@ def run_recorder_until_signal(
             raise click.UsageError(f"--metrics-{option} needs --metrics-port")
     with Shutdown() as ending, print_logs_as_notes("ganger.recorder"), print_logs_as_notes("ganger.caches"):
         from ganger.cli.recording import (
+            begin_when_store_has_room,
             prepare_http_server,
             run_recorder_thread,
             serve_metrics,
@@ -122,6 +133,7 @@ def run_recorder_until_signal(
         from ganger.report.caches import fill_caches_in_background
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.opening import resolve_cluster_access
+        from ganger.store.space import watch_space
 
         use_one_malloc_arena()
         with (
@@ -130,27 +142,35 @@ def run_recorder_until_signal(
                 ApiClient(resolve_cluster_access(context, kubeconfig, overrides=settings.overrides))
             ) as client,
             open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
+            watch_space(cluster.log.store, store_capacity) as space,
         ):
-            recorder = begin(cluster, client, keep)
+
+            def pruning() -> AbstractContextManager[None]:
+                return nullcontext() if retain is None else prune_in_background(cluster, retain, print_note)
+
+            recorder = begin_when_store_has_room(lambda: begin(cluster, client, keep), pruning)
             where = cluster.log.store.where
             print_note(f"{doing(cluster)} {client.who} into cluster {settings.cluster!r} of {where}")
             if keep == "all":
                 print_note(KEEP_ALL_WARNING)
+            if retain is None and space.latest is not None and space.latest.capacity is None:
+                print_note(UNSEEN_DISK_NOTE)
             with (
                 serve_metrics(
                     cluster,
                     recorder,
+                    space,
                     metrics_host,
                     metrics_port,
                     names_namespaces=metrics_namespaces,
                     admits_all_accounts=opens_metrics,
                 ),
-                nullcontext() if retain is None else prune_in_background(cluster, retain, print_note),
+                pruning(),
                 fill_caches_in_background(cluster.log.store, settings.cluster),
                 run_recorder_thread(recorder, ending),
             ):
                 if serve is not None:
-                    serve_until_shutdown(ending, lambda: serve(recorder))
+                    serve_until_shutdown(ending, lambda: serve(recorder, space))
                 else:
                     ending.wait()
 

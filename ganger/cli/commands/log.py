@@ -1,7 +1,7 @@
 """`ganger log`."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -13,7 +13,7 @@ from ganger.cli import options
 from ganger.cli.atomic_write import protect_inputs_and_stores
 from ganger.cli.console import print_json
 from ganger.cli.export_file import (
-    hash_in_log,
+    ExportedLog,
     open_export_file,
     protect_log_of_other_history,
     read_header_if_log,
@@ -114,7 +114,8 @@ def export(
     export with --since begins with the state of the cluster at that time. KEYFILE maps the pseudonyms to the
     real names, so keep it secret. With --server, you must be allowed to read all namespaces.
 
-    An existing FILE is kept as FILE~, unless it is an earlier export of this log.
+    An existing FILE is kept as FILE~, unless it is an export whose events this log still has. Only you can
+    read a new FILE that is not redacted.
     """
     if file is not None and file != STDIO_PATH:
         protect_inputs_and_stores(file, [redact_key] if redact_key else [], content="export")
@@ -181,12 +182,17 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.exporting import retention
     from ganger.history.times.written_times import AGE
     from ganger.questions.open_cluster import open_log
+    from ganger.store.databases.reserve import release_reserve
     from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
     from ganger.worker.cluster import Cluster
 
     # `yesterday` counts from today, also if a wrong clock has dated the log later.
     before = resolve_local_time_by_clock(partial(datetime.now, UTC), before, "--before")
-    with open_log(settings, writable=not dry_run) as log, progress_bar("pruning") as bar:
+    with (
+        nullcontext() if dry_run else release_reserve(settings.store),
+        open_log(settings, writable=not dry_run) as log,
+        progress_bar("pruning") as bar,
+    ):
         clock = SystemClock()
         cluster = Cluster.open(log.store, log.stream, clock=clock)
         moment = parse_moment_option(cluster, before, "--before", may_precede=True)
@@ -246,7 +252,7 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
     with (
         open_log(settings) as live,
         live.consistent_view() as log,
-        open_export_file(file, partial(hash_in_log, log)) as out,
+        open_export_file(file, ExportedLog.of(log)) as out,
         progress_bar("exporting") as bar,
     ):
         verify_log_start(log)
@@ -285,7 +291,10 @@ def _export_range(
 
     if codebook is not None:
         protect_log_of_other_history(file, cluster.log)
-    with open_export_file(file, partial(hash_in_log, cluster.log)) as out, progress_bar("exporting") as bar:
+    with (
+        open_export_file(file, ExportedLog.of(cluster.log), redacted=codebook is not None) as out,
+        progress_bar("exporting") as bar,
+    ):
 
         def show_progress(done: int) -> None:
             bar(done, cluster.state.position)
@@ -331,7 +340,10 @@ def _export_from_server(
 
     client = Client(url, name)
     if codebook is None:
-        with open_export_file(file, partial(fetch_hash_at, client)) as out:
+        log = ExportedLog(
+            lambda: fetch_export_position_range(client, PeriodQuery())[0], partial(fetch_hash_at, client)
+        )
+        with open_export_file(file, log) as out:
             return download_export(client, period, out)
     begin, end = (0, None) if period == PeriodQuery() else fetch_export_position_range(client, period)
     needs_whole_log = end is None or read_header_if_log(file) is not None  # to compare their histories

@@ -297,8 +297,9 @@ def _reference_setup_if_recorded(
 def _write_chart(plan: "CapacityPlan", goal: "WaitGoal | None", chart: Path) -> None:
     from ganger.api.pages.plan_chart import render_plan_chart
     from ganger.cli.atomic_write import write_atomically
+    from ganger.cli.file_kinds import CHART
 
-    with write_atomically(chart) as part:
+    with write_atomically(chart, CHART) as part:
         part.write_text(render_plan_chart(plan, goal), encoding="utf-8")
 
 

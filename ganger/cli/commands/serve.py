@@ -99,9 +99,9 @@ def command(
     kubectl works with this server. ganger's own API is under /ganger/v1, /docs describes all routes, and /ui
     is the web page. At its start, the server checks the hash chain of the log.
 
-    A simulated cluster continues at today's time, which adds events to its log. To change nothing, give
-    --read-only, or -f with a file such as an exported log. Unless that file is a store, the clock stays at
-    the end of the file.
+    A simulated cluster continues at today's time, which adds events to its log. An imported one continues
+    only after you change it. To accept no changes, give --read-only, or -f with a file such as an exported
+    log. Unless that file is a store, the clock stays at the end of the file.
     """
     from ganger.api.server import bind_port_and_load_auth, serve
 

@@ -153,6 +153,7 @@ def write_junit_xml(path: Path, reports: Sequence[ScenarioReport]) -> None:
     from xml.etree import ElementTree
 
     from ganger.cli.atomic_write import write_atomically
+    from ganger.cli.file_kinds import TEST_REPORT
 
     suite = ElementTree.Element(
         "testsuite",
@@ -178,5 +179,5 @@ def write_junit_xml(path: Path, reports: Sequence[ScenarioReport]) -> None:
     suites = ElementTree.Element("testsuites")
     suites.append(suite)
     ElementTree.indent(suites)
-    with write_atomically(path) as part:
+    with write_atomically(path, TEST_REPORT) as part:
         ElementTree.ElementTree(suites).write(part, encoding="utf-8", xml_declaration=True)

@@ -23,6 +23,7 @@ from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.log import EventLog
+from ganger.store.space import SpaceWatch
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.submitted_jobs import cron_job_of, job
@@ -136,7 +137,9 @@ def _scheduler_samples() -> list[Sample]:
         figures = SchedulerMetrics(Cluster.open(store, "prod", clock=VirtualClock(0)))
         verifier = BackgroundVerifier(store)
         verifier.add_log(EventLog(store, "prod"), until=0)
-        app = metrics_app("prod", RecorderProgress(), scheduler=figures, verifier=verifier)
+        space = SpaceWatch(store)
+        space.check()
+        app = metrics_app("prod", RecorderProgress(), scheduler=figures, verifier=verifier, space=space)
         text = TestClient(app).get("/metrics").text
     return [each for family in text_string_to_metric_families(text) for each in family.samples]
 
@@ -154,7 +157,7 @@ def _not_exported(query: str, text: str) -> set[str]:
         pairs = {pair for each in samples if each.name == metric for pair in each.labels.items()}
         if not pairs:
             continue  # of the process, which has only the labels that Prometheus adds
-        known = {"job", "instance", "sum", "max", *metrics, *dict(pairs)}
+        known = {"job", "instance", "sum", "min", "max", *metrics, *dict(pairs)}
         missing |= (words | shown) - known
         missing |= {value for _, value in set(re.findall(r'(\w+)!?="(\w+)"', query)) - pairs}
     for kept in re.findall(r" by \((.*?)\)", query):

@@ -128,7 +128,7 @@ class _Release:
 
     def install(self, mode: str) -> None:
         """One replica of each is all that an emulated processor can start in time."""
-        values = f"mode={mode},image.repository={_REPOSITORY},scheduler.replicas=1,server.replicas=1"
+        values = f"mode={mode},retain=,image.repository={_REPOSITORY},scheduler.replicas=1,server.replicas=1"
         where = ["--namespace=ganger", f"--kubeconfig={self.cluster.folder / 'admin.kubeconfig'}"]
         command = ["helm", "upgrade", "--install", "ganger", REPO / "deploy/chart", "--set", values, *where]
         subprocess.run(command, capture_output=True, check=True)
