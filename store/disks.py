@@ -60,3 +60,10 @@ def _file_system_type(folder: Path) -> str | None:
         if f"{os.major(device)}:{os.minor(device)}" in mount.split()[2:3]:
             return file_system.split()[0].removeprefix("fuse.")
     return None
+
+
+def size_of(path: str) -> int:
+    try:
+        return os.stat(path).st_size  # noqa: PTH116 — each write asks, and Path takes twice as long
+    except FileNotFoundError:
+        return 0

@@ -1,18 +1,23 @@
 """Sets disk space aside beside an SQLite store, so that a prune still works when the volume is full.
 
 A prune has to write before it can delete: SQLite's write-ahead log, and the state at which the log will
-begin. So on a volume with little space, writers keep a file `STORE-reserve`. A prune empties that file, and
-locks it so that no writer fills it again too early.
+begin. So on a volume with little space, writers keep a file `STORE-reserve`, which other programs cannot
+take. A prune empties that file, and locks it so that no writer fills it again too early. Only a prune may
+let the store grow into that space.
 """
 
 import fcntl
 import os
 import shutil
+import sqlite3
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Final
 
+from ganger.store.disks import size_of
+from ganger.store.errors import StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
 
 LITTLE_SPACE_BYTES: Final = 1 << 30
@@ -22,6 +27,8 @@ MAX_RESERVE_BYTES: Final = 256 << 20
 """Enough for the write-ahead log, and for three copies of the largest state."""
 
 _BLOCK_BYTES: Final = 1 << 20
+
+_is_released: Final = ContextVar("is_released", default=False)
 
 
 class Reserve:
@@ -34,15 +41,30 @@ class Reserve:
         with suppress(OSError):  # SQLite reports a folder that cannot be used
             self._most = min(self._most, shutil.disk_usage(store.parent).total // 4 or self._most)
         self.wal_limit = min(wal_limit, self._most // 8)
+        self._has_seen_little_space = False
 
     def fill_if_needed(self) -> None:
         """Grow the reserve, but leave room for the write-ahead log. The store also works without it."""
         with suppress(OSError):
-            free = shutil.disk_usage(self._file.parent).free
-            room_for_wal = 2 * self.wal_limit
-            if room_for_wal < free < LITTLE_SPACE_BYTES:
-                wanted = min(self._most, 2 * room_for_wal + self._store.stat().st_size)
-                self._grow(wanted, spare=free - room_for_wal)
+            volume = shutil.disk_usage(self._file.parent)
+            if volume.total and volume.free < LITTLE_SPACE_BYTES:
+                self._has_seen_little_space = True
+                self._grow(self._wanted_bytes(), spare=volume.free - 2 * self.wal_limit)
+
+    def limit_growth(self, writer: sqlite3.Connection) -> None:
+        """Make a write fail if the store would need the reserve. It can still reuse the pages of old rows."""
+        if not self._has_seen_little_space:
+            return
+        room = _free_bytes(self._file.parent) + sum(
+            size_of(f"{self._store}{ending}") for ending in ("", "-wal", "-reserve")
+        )
+        if not _is_released.get():
+            room -= self._wanted_bytes() + min(2 * self.wal_limit, size_of(str(self._store)))
+        (page_bytes,) = writer.execute("PRAGMA page_size").fetchone()
+        writer.execute(f"PRAGMA max_page_count = {max(1, room // page_bytes)}").fetchall()
+
+    def _wanted_bytes(self) -> int:
+        return min(self._most, 2 * size_of(str(self._store)) + _BLOCK_BYTES)
 
     def _grow(self, wanted: int, *, spare: int) -> None:
         with open(self._file, "ab", buffering=0, opener=_open_privately) as file:
@@ -54,10 +76,11 @@ class Reserve:
 
 @contextmanager
 def release_reserve(location: str) -> Iterator[None]:
-    """Free the space of a store's reserve during the context, if it has one."""
+    """Let this thread use the space of a store's reserve during the context."""
     url = parse_location(location)
     store = sqlite_path(url) if url.get_backend_name() == "sqlite" else None
     with ExitStack() as held:
+        held.callback(_is_released.reset, _is_released.set(True))
         if store is not None:
             with suppress(OSError):  # the prune may not need it, and says so if it lacks space
                 file = held.enter_context(open(_reserve_file_of(store), "r+b", opener=_open_privately))
@@ -72,3 +95,12 @@ def _reserve_file_of(store: Path) -> Path:
 
 def _open_privately(path: str, flags: int) -> int:
     return os.open(path, flags | os.O_NOFOLLOW, 0o600)
+
+
+def _free_bytes(folder: Path) -> int:
+    try:
+        return shutil.disk_usage(folder).free
+    except OSError as error:
+        raise StoreUnavailable(
+            f"the folder {folder} of the store cannot be read: {error.strerror}"
+        ) from error

@@ -24,7 +24,7 @@ from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
 from ganger.store.databases.backend import DiskUsage
 from ganger.store.databases.delayed_call import DelayedCall
 from ganger.store.databases.reserve import Reserve
-from ganger.store.disks import is_disk_full, unsafe_file_system_of
+from ganger.store.disks import is_disk_full, size_of, unsafe_file_system_of
 from ganger.store.errors import NotAStore, StoreLocked, StoreRemoved
 from ganger.store.fair_lock import FairLock
 from ganger.store.location import ONE_HOST, sqlite_path
@@ -159,7 +159,7 @@ class WriteQueue:
     def _checkpoint_if_due(self, writer: Connection) -> None:
         if self._writes_until_check == 0:
             self._writes_until_check = _APPENDS_PER_CHECK
-            if _size_of(writer.info[_WAL_PATH]) > writer.info[_WAL_LIMIT]:
+            if size_of(writer.info[_WAL_PATH]) > writer.info[_WAL_LIMIT]:
                 _checkpoint_under_write_lock(writer)
         self._writes_until_check -= 1
 
@@ -326,6 +326,8 @@ class SQLite:
     @contextmanager
     def write_transaction(self) -> Iterator[Connection]:
         with self._write_queue.write_transaction(self._kept, self._where, self._timeout_s) as connection:
+            if self._reserve is not None:
+                self._reserve.limit_growth(_driver_of(connection))
             yield connection
         if self._upkeep is not None:
             self._upkeep.request()
@@ -470,14 +472,7 @@ def _uri_options_if_unwritable(path: Path) -> dict[str, str]:
 
 
 def _has_commits_in_wal(path: Path) -> bool:
-    return _size_of(f"{path}-wal") > 0
-
-
-def _size_of(path: str) -> int:
-    try:
-        return os.stat(path).st_size  # noqa: PTH116 — each write asks, and Path takes twice as long
-    except FileNotFoundError:
-        return 0
+    return size_of(f"{path}-wal") > 0
 
 
 def _fail_if_file_changes(engine: Engine, path: Path) -> None:

@@ -40,9 +40,10 @@ def volume(tmp_path):
 def churn(server, most):
     """Create and delete large Nodes until a write fails; return the last status."""
     for number in range(most):
-        manifest = node(f"n{number}")
+        name = f"n{number}-{os.urandom(4).hex()}"
+        manifest = node(name)
         manifest["metadata"]["annotations"] = {"filler": os.urandom(10_000).hex()}
-        for reply in (server.client.post(NODES, json=manifest), server.client.delete(f"{NODES}/n{number}")):
+        for reply in (server.client.post(NODES, json=manifest), server.client.delete(f"{NODES}/{name}")):
             if reply.is_error:
                 return reply.status_code
     return 200
@@ -62,6 +63,8 @@ def test_a_prune_works_on_a_full_volume(volume, tmp_path, filler):
     with serving(tmp_path, through=volume) as server:
         if filler == "the store":
             for _ in range(2):
+                assert churn(server, 1000) == 503
+                run("truncate", "--size=0", "ganger.db-reserve")  # as a prune does first
                 assert churn(server, 1000) == 503
                 prune()
                 assert churn(server, 20) == 200
