@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from threading import Event, Thread
 from typing import Final, NamedTuple
 
+from ganger.store.databases.sqlite import SQLite
 from ganger.store.engine import Store
 from ganger.store.errors import StoreError
 from ganger.store.location import sqlite_path
@@ -42,9 +43,10 @@ def measure_space(store: Store, limit: int | None = None) -> StoreSpace:
     reusable = disk.free or 0
     used = disk.total - reusable
     bounds = [] if limit is None else [StoreSpace(used, max(0, limit - used), limit)]
-    if store.url.get_backend_name() == "sqlite" and (path := sqlite_path(store.url)):
-        volume = shutil.disk_usage(path)
-        free = volume.free + reusable
+    if isinstance(store.backend, SQLite) and (path := sqlite_path(store.url)):
+        volume, reserve = shutil.disk_usage(path), store.backend.reserve
+        growth = volume.free if reserve is None else max(0, reserve.max_store_bytes() - disk.total)
+        free = growth + reusable
         bounds.append(StoreSpace(used, free, max(used + free, min(volume.total, SMALL_VOLUME_BYTES))))
     return min(bounds, key=lambda each: each.free_share or 0, default=StoreSpace(used))
 

@@ -53,15 +53,17 @@ class Reserve:
 
     def limit_growth(self, writer: sqlite3.Connection) -> None:
         """Make a write fail if the store would need the reserve. It can still reuse the pages of old rows."""
-        if not self._has_seen_little_space:
-            return
-        room = _free_bytes(self._file.parent) + sum(
-            size_of(f"{self._store}{ending}") for ending in ("", "-wal", "-reserve")
-        )
-        if not _is_released.get():
-            room -= self._wanted_bytes() + min(2 * self.wal_limit, size_of(str(self._store)))
-        (page_bytes,) = writer.execute("PRAGMA page_size").fetchone()
-        writer.execute(f"PRAGMA max_page_count = {max(1, room // page_bytes)}").fetchall()
+        if self._has_seen_little_space:
+            (page_bytes,) = writer.execute("PRAGMA page_size").fetchone()
+            pages = max(1, self.max_store_bytes() // page_bytes)
+            writer.execute(f"PRAGMA max_page_count = {pages}").fetchall()
+
+    def max_store_bytes(self) -> int:
+        """Return the size to which this thread may let the store's file grow. Raises StoreUnavailable."""
+        own = sum(size_of(f"{self._store}{ending}") for ending in ("", "-wal", "-reserve"))
+        room_for_wal = min(2 * self.wal_limit, size_of(str(self._store)))
+        held_back = 0 if _is_released.get() else self._wanted_bytes() + room_for_wal
+        return _free_bytes(self._file.parent) + own - held_back
 
     def _wanted_bytes(self) -> int:
         return min(self._most, 2 * size_of(str(self._store)) + _BLOCK_BYTES)

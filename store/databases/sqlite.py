@@ -276,8 +276,8 @@ class SQLite:
                 f"'sqlite:///{self._where}?{ONE_HOST}=true'"
             )
         url = url.difference_update_query([ONE_HOST])
-        self._reserve = Reserve(self._path, WAL_LIMIT) if self._path and is_lasting else None
-        wal_limit = WAL_LIMIT if self._reserve is None else self._reserve.wal_limit
+        self.reserve = Reserve(self._path, WAL_LIMIT) if self._path and is_lasting else None
+        wal_limit = WAL_LIMIT if self.reserve is None else self.reserve.wal_limit
         self._upkeep = DelayedCall(self._checkpoint_and_reserve, CHECKPOINT_DELAY_S) if is_lasting else None
         unwritten = self._path if read_only else None
         uri_options = {} if unwritten is None else _uri_options_if_unwritable(unwritten)
@@ -326,15 +326,15 @@ class SQLite:
     @contextmanager
     def write_transaction(self) -> Iterator[Connection]:
         with self._write_queue.write_transaction(self._kept, self._where, self._timeout_s) as connection:
-            if self._reserve is not None:
-                self._reserve.limit_growth(_driver_of(connection))
+            if self.reserve is not None:
+                self.reserve.limit_growth(_driver_of(connection))
             yield connection
         if self._upkeep is not None:
             self._upkeep.request()
 
     def fill_reserve_if_needed(self) -> None:
-        if self._reserve is not None:
-            self._reserve.fill_if_needed()
+        if self.reserve is not None:
+            self.reserve.fill_if_needed()
 
     def _checkpoint_and_reserve(self) -> bool:
         """Return False if it should be tried again. A store that fails is reported by its next write."""
