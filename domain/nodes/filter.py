@@ -65,7 +65,7 @@ def nodes_passing_pod_rules(counts: TopologyCounts, usage: NodeUsage) -> Mask:
     good = np.ones(len(usage), dtype=np.bool_)
     for plugin in TOPOLOGY_FILTERS:
         plugin.exclude_refused_nodes(good, counts)
-    for row, peers in usage.expected.items():
+    for row, peers in usage.expected_on_own_node.items():
         if good[row] and any(map(counts.is_affected_by, peers)):
             with _temporarily_count_pods_on_node(counts, row, peers):
                 good[row] = _passes_topology_filters(counts, row)
@@ -76,7 +76,7 @@ def passes_pod_rules_at(counts: TopologyCounts, usage: NodeUsage, row: int) -> b
     """Whether Pod affinity, anti-affinity and topology spread constraints allow the node in `row`."""
     if not _passes_topology_filters(counts, row):
         return False
-    if not (peers := usage.expected.get(row, ())):
+    if not (peers := usage.expected_on_own_node.get(row, ())):
         return True
     with _temporarily_count_pods_on_node(counts, row, peers):
         return _passes_topology_filters(counts, row)
@@ -165,7 +165,7 @@ def _refuse_all_nodes(refusal: PluginText, nodes: int, *, failed: bool = False) 
 def _topology_verdicts_with_nominees(counts: TopologyCounts, usage: NodeUsage) -> list[FilterVerdict]:
     """Run the Pod affinity and spread filters. Rejections with nominated Pods counted take precedence."""
     verdicts = _run_topology_filters(counts, len(usage))
-    for row, peers in usage.expected.items():
+    for row, peers in usage.expected_on_own_node.items():
         if any(map(counts.is_affected_by, peers)):
             with _temporarily_count_pods_on_node(counts, row, peers):
                 if _passes_topology_filters(counts, row):

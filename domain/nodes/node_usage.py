@@ -215,7 +215,9 @@ class NodeUsage:
         self._shares_ports = False
         """Whether another NodeUsage has the same `ports`, which then must be copied before a change."""
         self.expected: dict[int, list[Peer]] = {}
-        """What affinity rules see of nominated Pods, by row. Filters count these on that node only."""
+        """What affinity and spread rules see of nominated Pods, by row."""
+        self.counts_expected_in_domains = False
+        """Whether `expected` counts in whole topology domains, and not only on each Pod's own node."""
         self._assumed: dict[tuple[Peer, int], int] = {}
         """How many Pods like each peer were assumed on each row, less those taken off, for new listeners."""
         self._listeners: dict[PodShape, PlacementListener] = {}
@@ -235,6 +237,11 @@ class NodeUsage:
     def names(self) -> list[str]:
         """The node names, by row."""
         return self.columns.names
+
+    @property
+    def expected_on_own_node(self) -> Mapping[int, Sequence[Peer]]:
+        """The nominated Pods that the topology counts lack, so that a filter must add them on their node."""
+        return {} if self.counts_expected_in_domains else self.expected
 
     def for_domain(self, key: str, domain: int) -> "NodeUsage":
         """Return a separate NodeUsage for one topology domain, given by its label key and its index.
@@ -257,6 +264,7 @@ class NodeUsage:
         self._shares_ports = inner._shares_ports = True
         if self._reserved is not None:
             inner._reserved = self._reserved[:, rows]
+        inner.counts_expected_in_domains = self.counts_expected_in_domains
         if self.expected:
             at = {outer: inside for inside, outer in enumerate(rows.tolist())}
             inner.expected = {at[row]: list(peers) for row, peers in self.expected.items() if row in at}

@@ -42,7 +42,9 @@ def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCoun
     if shape.peer is None:
         return None
     counts = topology_counts_of(usage, shape)
-    return counts if counts.affects_placement or counts.is_affected_by_any(usage.expected) else None
+    return (
+        counts if counts.affects_placement or counts.is_affected_by_any(usage.expected_on_own_node) else None
+    )
 
 
 def topology_counts_of(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
@@ -52,7 +54,11 @@ def topology_counts_of(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
 
 def _build_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
     if usage.outer is None:
-        return TopologyCounts(usage.columns, usage.pods_on_nodes, shape, usage.profile)
+        counts = TopologyCounts(usage.columns, usage.pods_on_nodes, shape, usage.profile)
+        for row, peers in usage.expected.items() if usage.counts_expected_in_domains else ():
+            for peer in peers:
+                counts.count_nominated_pod(peer, row)
+        return counts
     outer, rows = usage.outer
     return topology_counts_of(outer, shape).for_rows(rows)
 
@@ -77,6 +83,10 @@ class DomainCounts:
         part.domains, part._target = self.domains[rows], self._target[rows]
         part._sums, part._around = self._sums.copy(), None
         return part
+
+    def empty_copy(self) -> "DomainCounts":
+        """Return a counter for the same nodes, with all counts at 0."""
+        return DomainCounts(self.domains, self.size, self._target >= 0)
 
     @property
     def by_domain(self) -> Numbers:
@@ -110,6 +120,7 @@ class SpreadCounts(NamedTuple):
 
     `keyed` marks the nodes that have the topology labels of all hard constraints, or of all soft ones if this
     is soft. `eligible` lists the domains with a counted node. `own` is 1 if the Pod matches its own selector.
+    `nominated` counts the matching Pods that are nominated to each domain; None if there are none.
     """
 
     constraint: SpreadConstraint
@@ -117,9 +128,17 @@ class SpreadCounts(NamedTuple):
     keyed: Mask
     eligible: NDArray[np.intp]
     own: int
+    nominated: DomainCounts | None = None
+
+    def fewest(self, by_domain: Numbers) -> int:
+        """Return the count from which the skew is measured: that of the emptiest eligible domain."""
+        if len(self.eligible) < self.constraint.least_domains:
+            return 0
+        return int(by_domain.take(self.eligible).min(initial=2**62))
 
     def for_rows(self, rows: Rows) -> "SpreadCounts":
-        return self._replace(tally=self.tally.for_rows(rows), keyed=self.keyed[rows])
+        nominated = self.nominated and self.nominated.for_rows(rows)
+        return self._replace(tally=self.tally.for_rows(rows), keyed=self.keyed[rows], nominated=nominated)
 
 
 class TopologyCounts:
@@ -193,6 +212,24 @@ class TopologyCounts:
     def count_placed_pod(self, peer: Peer, row: int, times: int) -> None:
         for tally, weight in self._count_increments_for_pod(peer):
             tally.add_on_node(row, weight * times)
+
+    def count_nominated_pod(self, peer: Peer, row: int) -> bool:
+        """Count a Pod for the rules that only rule nodes out: anti-affinity and hard spread constraints.
+
+        Return whether any such rule counts it.
+        """
+        tallies = [
+            tally
+            for tally, _ in self._count_increments_for_pod(peer)
+            if tally in self.avoided or tally in self.repelled.values()
+        ]
+        for index, spread in enumerate(self.hard):
+            if counts_for_spread(spread.constraint, self._peer.namespace, peer):
+                tallies.append(spread.nominated or spread.tally.empty_copy())
+                self.hard[index] = spread._replace(nominated=tallies[-1])
+        for tally in tallies:
+            tally.add_on_node(row, 1)
+        return bool(tallies)
 
     def is_affected_by(self, peer: Peer) -> bool:
         return bool(self._count_increments_for_pod(peer))

@@ -16,6 +16,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.registry import enabled_claim_plugins
 from ganger.domain.objects import Pod
 from ganger.domain.queue.queue import Entity
+from ganger.domain.scheduling.nominee_rules import nominees_with_rules
 from ganger.domain.scheduling.pod_rules import current_shape, inter_pod_rules_apply
 from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.state import State
@@ -41,11 +42,19 @@ def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> Nod
     usage = node_usage_for(state, own)
     if state.nominated:
         rules = inter_pod_rules_apply(state, own)
-        for pod in blocking_preemptors(state, priority, own):
+        nominees = list(blocking_preemptors(state, priority, own))
+        for pod in nominees:
             row = usage.columns.row[str(pod.nominated)]
-            usage.reserve(row, current_shape(state, pod, rules=rules))
+            if state.policy is None:
+                usage.reserve(row, current_shape(state, pod, rules=rules))
+            else:
+                usage.reserve_all({row: 1}, state.shape_of(pod))
             if usage.claims is not None:
                 usage.claims.add_pod(pod.key, row)
+        if rules and state.policy is not None:
+            usage.counts_expected_in_domains = True
+            for pod, peer in nominees_with_rules(state, nominees, own):
+                usage.expected.setdefault(usage.columns.row[str(pod.nominated)], []).append(peer)
     if state.daemons.nominated:
         reserve_requests(usage, blocking_daemon_pods(state, priority))
     return usage

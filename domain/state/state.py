@@ -404,10 +404,19 @@ class State:
 
     @property
     def has_affinity_terms(self) -> bool:
-        """Whether some Pod on a node, or nominated to a node, has affinity rules about other Pods."""
-        return self.nodes.pods_on_nodes.has_affinity_terms or any(
-            self.pods[key].spec.peer.terms is not None for key in self.nominated
-        )
+        """Whether some Pod on a node, or nominated to a node, has affinity rules about other Pods.
+
+        Under the policy `gpu`, the spread constraints of a nominated Pod restrict other Pods too.
+        """
+        if self.nodes.pods_on_nodes.has_affinity_terms:
+            return True
+        for key in self.nominated:
+            spec = self.pods[key].spec
+            if spec.peer.terms is not None:
+                return True
+            if spec.shape.spread and self.policy and any(each.hard for each in spec.shape.spread):
+                return True
+        return False
 
     def intern_group_key(self, key: str | None) -> str | None:
         """Return the existing string object for this group key, so that Pods share it and save memory."""

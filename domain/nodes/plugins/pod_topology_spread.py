@@ -99,12 +99,16 @@ def _nodes_over_max_skew(spread: SpreadCounts) -> Mask:
 
 
 def _domains_over_max_skew(spread: SpreadCounts) -> Mask:
-    """Return a mask of the domains where the Pod would exceed `maxSkew`, plus True for unlabelled nodes."""
-    constraint, tally = spread.constraint, spread.tally
-    pod_counts = tally.by_domain.take(spread.eligible)
-    fewest = 0 if len(pod_counts) < constraint.least_domains else int(pod_counts.min(initial=2**62))
-    crowded = np.ones(tally.size + 1, dtype=np.bool_)
-    np.greater(tally.by_domain + (spread.own - fewest), constraint.max_skew, out=crowded[:-1])
+    """Return a mask of the domains where the Pod would exceed `maxSkew`, plus True for unlabelled nodes.
+
+    The constraint must hold both without and with the nominated Pods.
+    """
+    counts, max_skew = spread.tally.by_domain, spread.constraint.max_skew
+    crowded = np.ones(len(counts) + 1, dtype=np.bool_)
+    np.greater(counts + (spread.own - spread.fewest(counts)), max_skew, out=crowded[:-1])
+    if spread.nominated is not None:
+        counts = counts + spread.nominated.by_domain
+        crowded[:-1] |= counts + (spread.own - spread.fewest(counts)) > max_skew
     return crowded
 
 

@@ -19,6 +19,8 @@ from ganger.domain.scheduling.gpu.reservations import next_policy_deadline, node
 from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try
+from ganger.domain.scheduling.nominated_nodes import blocking_preemptors
+from ganger.domain.scheduling.nominee_rules import units_that_nominees_can_spare
 from ganger.domain.scheduling.placements import RunningMember
 from ganger.domain.scheduling.policy import (
     Attempt,
@@ -101,7 +103,13 @@ class GpuRules(Policy):
         return apply_preemption_pause(self.state, entity, found, now)
 
     def evictable_units(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
-        return evictable_units(self.state, entity.name, entity.priority, now, may_preempt=may_preempt)
+        state = self.state
+        units = evictable_units(state, entity.name, entity.priority, now, may_preempt=may_preempt)
+        if not (units and any(state.pods[key].spec.shape.spread for key in state.nominated)):
+            return units
+        own = list(state.pending_pods_of(entity))
+        nominees = list(blocking_preemptors(state, entity.priority, own))
+        return units_that_nominees_can_spare(state, units, nominees, own)
 
     def victims_for_group(self, group: ClearedGroup, now: int) -> VictimChoice:
         return victims_for_group(self, group, now)

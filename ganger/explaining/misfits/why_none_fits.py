@@ -26,6 +26,7 @@ from ganger.explaining.misfits.nearly_suitable import (
     first_waiting_pod,
     suitability_for_shape,
 )
+from ganger.explaining.misfits.nominees import describe_nominees_in_the_way, nominees_in_the_way
 from ganger.explaining.misfits.volumes import volume_obstacles
 from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED
 from ganger.interpreting.describing.figures import CauseKind
@@ -78,6 +79,11 @@ def explain_why_none_fits(
         misfit, claims = WhyNoneFits(CauseKind.VOLUMES, (), resource=volumes[0].resource), volumes + devices
     else:
         misfit, claims = _explain_by_filters(state, shape, missing, now, is_after_own), devices
+    if nominees := nominees_in_the_way(state, shape):
+        misfit = misfit._replace(
+            reasons=(*misfit.reasons, describe_nominees_in_the_way(nominees)),
+            objects=(*misfit.objects, *(pod.subject for pod in nominees[:_MAX_OBJECTS])),
+        )
     objects = (*misfit.objects, *(subject for each in claims for subject in each.objects))
     return misfit._replace(
         reasons=(*misfit.reasons, *(fact for each in claims for fact in each.facts)),

@@ -217,6 +217,7 @@ def test_paused_preemption_finding_gives_end_time_of_pause(staged):
     told = ask(cluster, level=3)
     assert told.findings[0].code == "scheduling.preemptionPaused"
     assert "paused until 2026-01-01T00:04:00Z" in told.findings[0].summary
+    assert "put on n0 without ganger" in told.findings[0].text
     assert "resources" not in texts(told)
     assert "add a node like n0" in proved(told)
     assert not any(each.evicts for each in told.would_help)

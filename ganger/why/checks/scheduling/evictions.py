@@ -1,11 +1,11 @@
 """Evictions: the preemption of a job is withheld, or KAI has evicted the job itself."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from ganger.interpreting.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
 from ganger.interpreting.describing.stop_words import describe_kai_action, describe_kai_eviction
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.finding import Effect, Finding, Fix
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.reporters.kai import EVICT
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -14,6 +14,11 @@ from ganger.why.checks.binding.kai_binder import kai_last_start_time, kai_pod_gr
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import time_without_progress_us
+from ganger.why.checks.scheduling.undone_preemption import (
+    Intruder,
+    describe_intruders,
+    pods_that_undid_preemption,
+)
 from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses
 from ganger.why.checks.started import enough_pods_are_bound
 from ganger.worker.object_views import record_of
@@ -23,7 +28,8 @@ class PausedOrFutilePreemptionCheck(Check):
     """Finds a job that could preempt but does not: preemption is paused, or its binding would fail.
 
     - `scheduling.preemptionPaused`: The job has evicted Pods, but lost the freed capacity, so the policy
-      `gpu` pauses its preemption. Look for Pods with a higher priority, or of another scheduler.
+      `gpu` pauses its preemption. The answer names the Pods that are in its way, if ganger
+      has seen them arrive.
       See docs/reference/gpu-policy.md#when-things-fail.
     - `scheduling.wouldNotBind`: The job would fit after a preemption, but `ganger schedule` could not write
       its claims, so it evicts nothing.
@@ -35,7 +41,7 @@ class PausedOrFutilePreemptionCheck(Check):
         if (unit := case.unit) is None:
             return
         if (until := _preemption_pause_end(case)) is not None:
-            yield _preemption_paused_finding(unit, until)
+            yield _preemption_paused_finding(unit, until, case.cached(pods_that_undid_preemption))
         elif (refusal := parse_binding_refusal(case.cached(_preemption_message))) is not None:
             yield Finding(
                 code=Code.SCHEDULING_WOULD_NOT_BIND,
@@ -91,22 +97,34 @@ def _preemption_message(case: Case) -> str:
     return "" if found is None else found.outcome
 
 
-def _preemption_paused_finding(unit: SchedulingUnit, until: str) -> Finding:
+def _preemption_paused_finding(unit: SchedulingUnit, until: str, intruders: Sequence[Intruder]) -> Finding:
     lacks = (
         refusal_cause_clauses(unit.analysis)[:1] if unit.scheduling_state is SchedulingState.REFUSED else ()
     )
-    look = "find out what takes the freed nodes; if it is another scheduler, keep its Pods off with a taint"
     return Finding(
         code=Code.SCHEDULING_PREEMPTION_PAUSED,
         status=Effect.WAITS,
         summary=(f"its preemption is paused until {until} because it lost the capacity that it had freed",),
         clauses=(
+            *describe_intruders(intruders),
             *lacks,
             ("it starts earlier if enough capacity becomes free",),
         ),
         said=unit.reported.refusal_quote,
-        remedies=untested_remedy(Fix.PROTECT_NODES, look),
+        remedies=_remedies_against(intruders),
     )
+
+
+def _remedies_against(intruders: Sequence[Intruder]) -> tuple[Remedy, ...]:
+    if not intruders:
+        look = (
+            "find out what takes the freed nodes; if it is another scheduler, keep its Pods off with a taint"
+        )
+        return untested_remedy(Fix.PROTECT_NODES, look)
+    if any(each.is_foreign for each in intruders):
+        taint = "use a taint to keep Pods that ganger does not schedule off the nodes that it needs"
+        return untested_remedy(Fix.PROTECT_NODES, taint)
+    return ()
 
 
 class EvictedByKaiCheck(Check):

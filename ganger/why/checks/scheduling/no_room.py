@@ -25,6 +25,7 @@ from ganger.why.checks.scheduling.reserved_for_others import (
     idle_nominations_in_the_way,
     is_blocked_by_reservations,
 )
+from ganger.why.checks.scheduling.undone_preemption import describe_intruders, pods_that_undid_preemption
 from ganger.why.checks.scheduling.unplaced_pods import (
     blocking_group_of,
     describe_too_few_members,
@@ -114,6 +115,7 @@ class PodsDoNotFitCheck(Check):
             and unit.reported.admitted
         ):
             clauses = (*clauses, (f"{system.system} has admitted it{_describe_flavor_selectors(case)}",))
+        clauses = (*clauses, *describe_intruders(case.cached(pods_that_undid_preemption)))
         finding = Finding(
             code=code,
             status=status,
