@@ -62,7 +62,7 @@ def test_backup_and_restore_work_through_stdout_and_stdin(
     assert ganger.out("--store", "new.db", "log", "head") == ganger.out("log", "head")
     cut = run_process(PROGRAM, "--store", "other.db", "db", "restore", "-", stdin=saved.stdout[:-30])
     assert cut.stderr.startswith(b"error: standard input: this ")
-    assert cut.stderr.endswith(b"its beginning is missing\n")
+    assert cut.stderr.endswith(b"the file is cut off: get it again\n")
 
 
 def test_existing_backup_is_replaced_only_by_a_complete_one(

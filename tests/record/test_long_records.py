@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.advising.logged_advice import ADVISED
+from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.kinds import POD
 from ganger.exporting.retention import prune
@@ -79,7 +79,13 @@ def test_recorded_advice_survives_and_replays_after_each_prune(sqlite_store: Sto
     *_, last = log.events_of_type(ADVISED)
     for position in range(0, cluster.position, rounds(4, full=1)):
         prune(cluster, position)
-        assert replay(StoredLog(log)).same
+        advice = [
+            decode_advice(each) for each in log.events_of_type(ADVISED, after=log.position_before_start())
+        ]
+        repeatable = sum(each.snapshot >= log.position_before_start() for each in advice)
+        result = replay(StoredLog(log))
+        assert (result.differs, result.attempts) == (False, repeatable)
+        assert result.same == (repeatable > 0 or not advice)
     assert log.get(last.position) == last
     for key in cluster.state.pods:
         assert why(cluster, POD, key).summary

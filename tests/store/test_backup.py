@@ -188,7 +188,7 @@ def altered(old: bytes, new: bytes) -> Callable[[bytes], bytes]:
         pytest.param(altered(b'"first":1,', b'"first":"1",'), "is damaged: line 8: ", id="a field"),
         pytest.param(
             lambda backup: zstandard.ZstdCompressor().compress(backup)[:-9],
-            "its beginning is missing",
+            "the file is cut off",
             id="compressed",
         ),
     ],
