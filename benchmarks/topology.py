@@ -14,7 +14,7 @@ from benchmarks.workbench import gang, scratch_store
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import schedule_tree
+from ganger.domain.scheduling.group_tree import try_tree
 from ganger.store.engine import Store
 from ganger.testing.manifests import Manifest, composite, group, pod, topology_constraint
 from ganger.testing.memory_log import MemoryLog
@@ -54,7 +54,7 @@ def _one_gang() -> Row:
     wanted = _wanted()
 
     def ours() -> list[str]:
-        return [placed.node for placed in schedule_tree(wanted, table.usage_for_cycle()).placed]
+        return [placed.node for placed in try_tree(wanted, table.usage_for_cycle()).placed]
 
     def heap_per_rack() -> list[str]:
         return _best_rack(racks)

@@ -57,7 +57,6 @@ from ganger.domain.scheduling.group_to_try import GroupToTry, sorted_pending_pod
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
-    schedule_tree,
     tree_error_outcome,
     unassume_placed_pods,
 )
@@ -67,6 +66,7 @@ from ganger.domain.scheduling.pod_rules import inter_pod_rules_apply, pods_with_
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import Policy, PreemptionResult, Rerun
 from ganger.domain.scheduling.preemption import preempt_for_group, preempt_for_pod
+from ganger.domain.scheduling.tree_fit import fit_tree
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.state import State
 
@@ -143,6 +143,7 @@ class _AttemptResult(msgspec.Struct, frozen=True):
     outcome: str
     fault: Fault | None = None
     lean: bool = False
+    search_stopped: bool = False
     groups: tuple[GroupFinding, ...] = ()
     shapes: tuple[ShapeFinding, ...] = ()
     skipped: tuple[str, ...] = ()
@@ -241,6 +242,7 @@ def _attempt_event(state: State, entity: Entity, now: int, result: _AttemptResul
         outcome=result.outcome,
         preemption=result.preemption,
         scheduler=SCHEDULER,
+        search_stopped=result.search_stopped,
         shapes=result.shapes,
         skipped=result.skipped,
         snapshot=state.position,
@@ -325,9 +327,8 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
     tried = pods_with_shapes(state, members)
     root = policy.prepare_tree(tree, tried)
     usage = policy.node_usage_for(entity, members, now)
-    lean = state.config.siblings == "lean"
     # 3. Place the groups, each all or nothing. Stand-ins for followers are placed, but never bound.
-    outcome = schedule_tree(root, usage, lean=lean)
+    outcome = fit_tree(state, root, usage)
     if outcome.status is GroupStatus.ERROR:
         groups, shapes = group_findings(state, outcome, None), shape_findings(outcome)
         return _AttemptResult("error", fault=outcome.fault, groups=groups, shapes=shapes, skipped=skipped)
@@ -335,6 +336,7 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
         return _AttemptResult(
             "scheduled",
             lean=outcome.lean,
+            search_stopped=outcome.has_stopped_search,
             groups=group_findings(state, outcome, None),
             shapes=shape_findings(outcome),
             skipped=skipped,
@@ -343,9 +345,7 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
             ),
         ).with_reserved_claims(usage)
     # 4. The tree does not fit: find out whether it would fit after preemption.
-    answer = preempt_for_group(
-        policy, entity, tried, lambda cleared: _retry_tree_without_victims(root, cleared, lean), now
-    )
+    answer = preempt_for_group(policy, entity, tried, partial(_retry_tree_without_victims, state, root), now)
     if answer.fault is not None:
         failed = tree_error_outcome(root, answer.fault)
         return _AttemptResult(
@@ -353,9 +353,10 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
         )
     groups, shapes = group_findings(state, outcome, answer.text), shape_findings(outcome)
     claims = _unused_claim_deallocations(state, outcome)
-    return _refused_attempt_result(
+    refused = _refused_attempt_result(
         entity, answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims
     )
+    return replace(refused, search_stopped=outcome.has_stopped_search or answer.search_stopped)
 
 
 def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
@@ -372,15 +373,15 @@ def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[De
     return tuple(dict.fromkeys(unused))
 
 
-def _retry_tree_without_victims(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
+def _retry_tree_without_victims(state: State, root: GroupToTry, usage: NodeUsage) -> Rerun:
     """Try to place the group tree again, with the preemption victims removed. Restores `usage` afterwards.
 
     The Pods of a PodGroup that then failed, by itself or with its parent, also count as placed:
     kube-scheduler 1.37.2 includes them when it checks which victims can be reprieved.
     """
-    outcome = schedule_tree(root, usage, lean=lean)
+    outcome = fit_tree(state, root, usage)
     if not outcome.succeeded:
-        return Rerun(succeeded=False, text=outcome.text, fault=outcome.fault)
+        return Rerun(outcome)
     unassume_placed_pods(outcome.placed, usage)
     placed = [
         (pod, shape, usage.columns.row[node])
@@ -388,7 +389,7 @@ def _retry_tree_without_victims(root: GroupToTry, usage: NodeUsage, lean: bool) 
         if group.branch.is_leaf
         for pod, shape, node in group.placed
     ]
-    return Rerun(succeeded=True, placed=placed, outcome=outcome)
+    return Rerun(outcome, placed)
 
 
 def _nodes_that_pin_topology_domain(state: State, tree: Tree, *, constrained: bool = False) -> Iterator[str]:

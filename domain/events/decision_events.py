@@ -244,6 +244,8 @@ class GroupAttempted(Fact, frozen=True, kw_only=True):
     """The position of an earlier attempt with exactly the same findings. Only that attempt has them."""
     scheduler: str
     """The program that decided, as in `ganger VERSION, rules N`."""
+    search_stopped: bool = False
+    """Whether a search for a placement reached its limit, so that a refused group may fit nonetheless."""
     shapes: tuple[ShapeFinding, ...] = ()
     """A finding for each kind of Pod that fits on no node."""
     skipped: tuple[str, ...] = ()

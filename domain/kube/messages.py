@@ -82,6 +82,10 @@ def min_groups_unmet_text(minimum: int, scheduled: int, remaining: int) -> str:
     return f"minGroupCount ({minimum}) cannot be satisfied: {scheduled} scheduled, {remaining} remaining"
 
 
+def search_stopped_text(refusal: str) -> str:
+    return f"{refusal}; the search for another placement reached its limit"
+
+
 def no_placement_text(count: int, text: str) -> str:
     """Return the message for a group that fits no topology placement, quoting why the first one failed.
 

@@ -100,6 +100,11 @@ class DomainCounts:
             self._around = self._sums.take(self.domains)
         return self._around
 
+    @property
+    def counted_nodes(self) -> Mask:
+        """The nodes whose Pods count."""
+        return self._target >= 0
+
     def add(self, places: PodCountsByRow, weight: int) -> None:
         np.add.at(self._sums, self._target[places.rows], places.counts * weight)
         self._sums[-1] = 0

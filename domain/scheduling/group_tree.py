@@ -93,6 +93,10 @@ class GroupOutcome(msgspec.Struct):
     """The rule that the group or a descendant breaks, if its error is not inherited."""
     lean: bool = False
     """For a root: whether each group got its minimum before any got more."""
+    search_stopped: bool = False
+    """Whether the bound ended the search for this group, so that it may fit although it is refused."""
+    search_steps: int = 0
+    """For a root: the steps of all searches in the tree."""
 
     @property
     def fault(self) -> Fault | None:
@@ -103,6 +107,10 @@ class GroupOutcome(msgspec.Struct):
     def succeeded(self) -> bool:
         return self.status is GroupStatus.SUCCESS
 
+    @property
+    def has_stopped_search(self) -> bool:
+        return bool(self.search_steps) and any(each.search_stopped for each in self.walk_outcomes())
+
     def walk_outcomes(self) -> "Iterator[GroupOutcome]":
         """The outcomes of the group and of all below it, parents first."""
         yield self
@@ -110,13 +118,11 @@ class GroupOutcome(msgspec.Struct):
             yield from child.walk_outcomes()
 
 
-def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
-    """Try to place a whole group tree. On success, the placed Pods stay assumed in `usage`.
+def conclude_attempt(outcome: GroupOutcome) -> GroupOutcome:
+    """Let the groups of a tree inherit the failures of those above them.
 
-    If `lean` is set and some group fails, the tree is retried with each group's minimum placed first. A tree
-    that succeeds without placing any Pod counts as unschedulable, so that preemption is tried.
+    A tree that succeeds without placing any Pod counts as unschedulable, so that preemption is tried.
     """
-    outcome = try_tree(root, usage, lean=lean)
     if outcome.succeeded and not outcome.placed:
         outcome.status, outcome.text = GroupStatus.UNSCHEDULABLE, texts.group_unschedulable_text()
     _propagate_failure(outcome, None)
@@ -124,7 +130,10 @@ def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> 
 
 
 def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
-    """Like `schedule_tree`, but child groups do not inherit failures, and placing no Pod can be a success."""
+    """Try to place a whole group tree in its order. On success, the placed Pods stay assumed in `usage`.
+
+    If `lean` is set and some group fails, the tree is retried with each group's minimum placed first.
+    """
     # 1. The greedy pass: each group gets all members that fit before the next group is tried.
     outcome = _schedule_group(root, usage, alone=root.is_leaf)
     # 2. If a group failed, its siblings may have used the capacity for members beyond their minimum.
@@ -165,6 +174,19 @@ def _retry_with_minimums_first(root: GroupToTry, usage: NodeUsage, greedy: Group
     if greedy.succeeded:
         assume_placed(greedy.placed, usage)
     return greedy
+
+
+def add_extras_to_minimums(outcome: GroupOutcome, usage: NodeUsage) -> bool:
+    """Add the further groups and members that fit to a tree whose minimum is assumed in `usage`.
+
+    If one of them has an error, forget the whole tree, and return False.
+    """
+    _start_extra_groups(outcome, usage)
+    if not _has_error(outcome):
+        _place_extra_members(outcome, usage)
+    if _has_error(outcome):
+        unassume_placed_pods(outcome.placed, usage)
+    return not _has_error(outcome)
 
 
 def _has_error(outcome: GroupOutcome) -> bool:
@@ -362,7 +384,7 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     can_succeed = check_quorum(minimum, 0, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
     for child, enough in branch.children_with_limits():
         if not can_succeed or (enough is not None and outcome.scheduled >= enough):
-            outcome.children.append(_untried_outcome(child))
+            outcome.children.append(untried_outcome(child))
             continue
         result = _schedule_group(child, usage)
         outcome.children.append(result)
@@ -388,7 +410,7 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
 
 
 def _error_outcome(branch: GroupToTry, fault: Fault) -> GroupOutcome:
-    outcome = _untried_outcome(branch, GroupStatus.ERROR, fault.text)
+    outcome = untried_outcome(branch, GroupStatus.ERROR, fault.text)
     outcome.broken = fault.rule
     return outcome
 
@@ -403,7 +425,7 @@ def _filter_error_outcome(branch: GroupToTry, misfit: UnfitMembers) -> GroupOutc
     return outcome
 
 
-def _untried_outcome(
+def untried_outcome(
     branch: GroupToTry, status: GroupStatus = GroupStatus.UNTRIED, text: str = ""
 ) -> GroupOutcome:
     return GroupOutcome(
@@ -413,7 +435,7 @@ def _untried_outcome(
         scheduled=branch.bound,
         remaining=len(branch.members) if branch.is_leaf else len(branch.children),
         untried=[pod for pod, _ in branch.members],
-        children=[_untried_outcome(child) for child in branch.children],
+        children=[untried_outcome(child) for child in branch.children],
     )
 
 
@@ -458,7 +480,7 @@ def _schedule_in_best_domain(branch: GroupToTry, usage: NodeUsage) -> GroupOutco
     except UndeterminedDomain as undetermined:
         return _error_outcome(branch, undetermined.fault)
     if not numbers:
-        return _untried_outcome(branch, GroupStatus.UNSCHEDULABLE, texts.NO_PLACEMENTS)
+        return untried_outcome(branch, GroupStatus.UNSCHEDULABLE, texts.NO_PLACEMENTS)
     if len(numbers) > 1 and (nominated := _try_nominated_domain(branch, usage, key, numbers)) is not None:
         return _assume_pods_of_domain_trial(nominated, usage)
     if len(numbers) > 1 and can_predict_by_counting(branch):

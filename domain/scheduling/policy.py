@@ -39,7 +39,7 @@ class PreemptionResult(msgspec.Struct, frozen=True):
     If the entity `waits_for_victims`, it fits once `victims` have ended; victims that are not being deleted
     yet must be evicted. `fault` is set if the rerun ended in an error. `nominations` are the new nominated
     nodes by Pod; None means that the nominations do not change. With `pauses_until`, a pause of preemption
-    begins.
+    begins. `search_stopped`: the bound ended the search for a placement without the possible victims.
     """
 
     text: str
@@ -48,6 +48,7 @@ class PreemptionResult(msgspec.Struct, frozen=True):
     victims: tuple[Pod, ...] = ()
     nominations: Mapping[str, str] | None = msgspec.field(default_factory=dict)
     pauses_until: int | None = None
+    search_stopped: bool = False
 
     @property
     def waits_for_victims(self) -> bool:
@@ -57,16 +58,12 @@ class PreemptionResult(msgspec.Struct, frozen=True):
 class Rerun(msgspec.Struct, frozen=True):
     """The result of trying a group again without the units of lower priority.
 
-    The rerun has `succeeded` if it placed a Pod; else `text` has the reason, and `fault` is set after an
-    error. `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle. They are
-    not assumed any more. Only a success has an `outcome`.
+    After a success, `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle.
+    They are not assumed any more.
     """
 
-    succeeded: bool
-    text: str = ""
-    fault: Fault | None = None
+    outcome: GroupOutcome
     placed: Sequence[tuple[Pod, PodShape, int]] = ()
-    outcome: GroupOutcome | None = None
 
 
 class ClearedGroup(NamedTuple):

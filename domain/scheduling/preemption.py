@@ -93,8 +93,8 @@ def preempt_for_group(
     usage = policy.node_usage_for(entity, pods, now)
     remove_victims_from_usage(state, usage, units, rules=inter_pod_rules_apply(state, pods))
     rerun = try_again(usage)
-    if not rerun.succeeded:
-        return PreemptionResult(rerun.text, fault=rerun.fault)
+    if not (outcome := rerun.outcome).succeeded:
+        return PreemptionResult(outcome.text, fault=outcome.fault, search_stopped=outcome.has_stopped_search)
     # 4. The policy chooses the victims among these units, and the nodes to nominate.
     chosen = policy.victims_for_group(ClearedGroup(entity, pods, units, usage, rerun, try_again), now)
     victims = _pods_of(chosen.victims)

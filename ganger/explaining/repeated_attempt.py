@@ -14,10 +14,11 @@ from ganger.domain.objects import Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import pods_to_try
-from ganger.domain.scheduling.group_tree import GroupOutcome, schedule_tree, try_tree
+from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
+from ganger.domain.scheduling.tree_fit import fit_tree, try_to_fit_tree
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import Analysis
 from ganger.explaining.recorded_attempt import RecordedAttempt
@@ -67,7 +68,9 @@ class RepeatedAttempt(NamedTuple):
         return shape_findings(self._schedule_tree_again())
 
     def starts_with_siblings_lean(self) -> bool:
-        outcome = schedule_tree(group_to_try_for(self.state, self.entity), self._node_usage(), lean=True)
+        outcome = fit_tree(
+            self.state, group_to_try_for(self.state, self.entity), self._node_usage(), lean=True
+        )
         return outcome.succeeded and outcome.lean
 
     def diagnose_single_pod(self) -> Diagnosis:
@@ -90,8 +93,7 @@ class RepeatedAttempt(NamedTuple):
         return TriedPod(pod, shape, usage, None, None if row is None else usage.names[row])
 
     def _schedule_tree_again(self) -> GroupOutcome:
-        lean = self.state.config.siblings == "lean"
-        return try_tree(group_to_try_for(self.state, self.entity), self._node_usage(), lean=lean)
+        return try_to_fit_tree(self.state, group_to_try_for(self.state, self.entity), self._node_usage())
 
     def _node_usage(self) -> NodeUsage:
         return policy_of(self.state).node_usage_for(

@@ -47,6 +47,9 @@ from ganger.domain.scheduling.victims import DisruptionUnit
 _MOST_PLACEMENTS = 50_000
 """After trying this many Pods, the search stops moving the preemptor. This bounds the time."""
 
+_STEPS_PER_PLACEMENT = 2
+"""So many steps of an exact search take about as long as trying one Pod."""
+
 
 class NodeWithCost(NodeWithVictims, frozen=True):
     cost: EvictionCost
@@ -66,10 +69,10 @@ def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimCh
 
     def place_group(usage: NodeUsage) -> Sequence[PlacedPod]:
         outcome = group.try_again(usage).outcome
-        return () if outcome is None else outcome.placed
+        search.count_placements(outcome.search_steps // _STEPS_PER_PLACEMENT)
+        return outcome.placed if outcome.succeeded else ()
 
     goal = group.rerun.outcome
-    assert goal is not None
     costs = VictimCosts(policy.state, group.units, now)
     search = _VictimSearch(policy, group.entity, group.pods, now, costs, place_group, goal.placed)
     planner = VictimPlanner(costs, search.resources, group.usage, goal.placed)
@@ -156,7 +159,7 @@ class _VictimSearch:
         self._new_usage = partial(policy.node_usage_for, entity, pods, now)
         self._rules = inter_pod_rules_apply(policy.state, pods)
         self._goal = Counter(each.shape.without_claims for each in goal)
-        self._attempts_left = _MOST_PLACEMENTS // len(goal)
+        self._placements_left, self._pods = _MOST_PLACEMENTS, len(goal)
         usage = self._new_usage()
         self.resources = FreeResources(usage, costs, self._goal)
         self._demands = list(self.resources.demands.values()) if usage.profile.checks_resources else []
@@ -168,6 +171,9 @@ class _VictimSearch:
         self._free: FreeByRow = {}
         self._surplus: list[int] = []
         """For each demand: how many more Pods than needed fit by resources once the victims are gone."""
+
+    def count_placements(self, placements: int) -> None:
+        self._placements_left -= placements
 
     def adopt_victims_if_enough(self, victims: Collection[int] | None) -> bool:
         """Adopt these victims, plus the rest of any gang that they break, if the preemptor then fits."""
@@ -205,7 +211,7 @@ class _VictimSearch:
                     )
         # Terminating Pods cost nothing, but the preemptor should wait only for those that are in its way.
         self.spare_victims_by_bisection(sorted(self.victims.intersection(costs.terminating)))
-        if self._attempts_left <= 0:
+        if self._placements_left < self._pods:
             self._reprieve_in_place()
 
     def _try_to_spare_victims(self, spared: Collection[int]) -> bool:
@@ -216,9 +222,11 @@ class _VictimSearch:
         for demand, surplus in zip(self._demands, self._surplus, strict=True):
             if surplus + self.resources.count_gained_pods(demand, self._free, changed) < 0:
                 return False
-        if self._attempts_left <= 0 or self._costs.with_whole_gangs(self.victims - spared) == self.victims:
+        if self._placements_left < self._pods:
             return False
-        self._attempts_left -= 1
+        if self._costs.with_whole_gangs(self.victims - spared) == self.victims:
+            return False
+        self.count_placements(self._pods)
         return self.adopt_victims_if_enough(self.victims - spared)
 
     def _reprieve_in_place(self) -> None:

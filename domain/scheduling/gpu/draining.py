@@ -29,8 +29,9 @@ from ganger.domain.scheduling.gpu.expected_ends import (
 )
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import PlacedPod, schedule_tree, unassume_placed_pods
+from ganger.domain.scheduling.group_tree import PlacedPod, unassume_placed_pods
 from ganger.domain.scheduling.reprieve import remove_victims_from_usage, restore_victims_to_usage
+from ganger.domain.scheduling.tree_fit import fit_tree
 from ganger.domain.scheduling.victims import DisruptionUnit, UnitKind
 from ganger.domain.state.state import State
 
@@ -209,7 +210,7 @@ def soonest_tree_placement(
         change = remove_victims_from_usage if count > gone else restore_victims_to_usage
         change(state, usage, ending[min(gone, count) : max(gone, count)], rules=rules)
         gone = count
-        outcome = schedule_tree(tree, usage)
+        outcome = fit_tree(state, tree, usage)
         unassume_placed_pods(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 

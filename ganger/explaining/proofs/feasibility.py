@@ -3,15 +3,20 @@
 from typing import NamedTuple
 
 from ganger.domain.errors import PluginError
-from ganger.domain.objects import Group
+from ganger.domain.nodes.filter import feasible_nodes
+from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.queue.queue import Entity
-from ganger.domain.state.gpu.minimum import irreplaceable_members, is_tried_with_followers
+from ganger.domain.scheduling.group_to_try import pods_to_try
+from ganger.domain.scheduling.placements import UndeterminedDomain, candidate_domains
+from ganger.domain.scheduling.policies import group_to_try_for, policy_of
+from ganger.domain.scheduling.search.exact import ExactSearch
+from ganger.domain.scheduling.search.need import PlacementNeed
+from ganger.domain.scheduling.search.pod_kinds import PodKinds, sort_into_kinds
+from ganger.domain.scheduling.search.steps import OutOfSteps, Steps
+from ganger.domain.scheduling.tree_fit import fit_tree
+from ganger.domain.state.gpu.minimum import is_tried_with_followers
 from ganger.domain.state.state import State
-from ganger.explaining.proofs.exhaustive_search import (
-    PlacementSearchResult,
-    scheduler_would_miss,
-    search_placements,
-)
+from ganger.explaining.proofs.demand import placement_need_of
 from ganger.explaining.proofs.infeasibility import infeasibility_reason
 from ganger.interpreting.describing.figures import PodPlacement
 
@@ -47,32 +52,41 @@ def _determine_feasibility(state: State, entity: Entity, now: int) -> Feasibilit
     argument = infeasibility_reason(state, entity, now)
     if argument is not None:
         return Feasibility(INFEASIBLE, argument)
-    searched = search_placements(state, entity, now)
-    if searched is None:
+    return _search_for_placement(state, entity, now)
+
+
+def _search_for_placement(state: State, entity: Entity, now: int) -> Feasibility:
+    need = placement_need_of(state, entity).with_one_more_pod()
+    usage = policy_of(state).node_usage_for(entity, pods_to_try(state, entity), now)
+    members = list(need.all_members())
+    if not members or _has_undetermined_domain(need, usage):
         return Feasibility(NOT_FOUND)
-    if not searched.found:
-        return Feasibility(INFEASIBLE, _describe_exhausted_search(searched.steps))
-    if not scheduler_would_miss(state, entity, searched, now) or _omits_needed_member(state, root, searched):
+    steps = Steps(len(usage), len(members))
+    try:
+        pods = PodKinds(sort_into_kinds(members, usage), usage, steps)
+        search = ExactSearch(need, pods, steps)
+        plan = search.find_plan()
+    except OutOfSteps:
         return Feasibility(NOT_FOUND)
-    spots = (PodPlacement(pod=key.rpartition("/")[2], node=node) for key, node in searched.found)
+    if plan is None:
+        if not any(
+            feasible_nodes(usage, shape).any() for shape in dict.fromkeys(each for _, each in members)
+        ):
+            return Feasibility(INFEASIBLE, "none of its Pods fit")
+        if search.is_complete:
+            return Feasibility(INFEASIBLE, "all ways to place its Pods were tried, and none is enough")
+    if plan is None or entity.is_pod or fit_tree(state, group_to_try_for(state, entity), usage).succeeded:
+        return Feasibility(NOT_FOUND)
+    spots = (PodPlacement(pod=pod.name, node=usage.names[row]) for (pod, _), row in plan.placed)
     return Feasibility(NOT_FOUND, missed=tuple(spots))
 
 
-def _omits_needed_member(state: State, root: Group | None, searched: PlacementSearchResult) -> bool:
-    """Whether the placement leaves out a member that the policy `gpu` counts toward the minimum."""
-    if state.policy is None or root is None:
-        return False
-    leaves = (state.groups[key] for key in state.leaf_group_keys(root.kind, root.key) if key in state.groups)
-    needed = {
-        key for leaf in leaves for key in irreplaceable_members(state, leaf) if state.pods[key].node is None
-    }
-    return not needed.issubset(key for key, _ in searched.found)
-
-
-def _describe_exhausted_search(steps: int) -> str:
-    if not steps:
-        return "none of its Pods fit"
-    if steps == 1:
-        return "the only way to place its Pods was tried, and it is not enough"
-    tried = f"all {steps} ways to place its Pods were tried"
-    return f"{tried}, and none is enough"
+def _has_undetermined_domain(need: PlacementNeed, usage: NodeUsage) -> bool:
+    """Whether a group's running members are not in one domain. That is an error, not a lack of room."""
+    try:
+        for group in need.self_and_descendants():
+            if group.key is not None and group.running:
+                candidate_domains(usage.columns, group.key, group.running)
+    except UndeterminedDomain:
+        return True
+    return False

@@ -22,8 +22,9 @@ from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.reservation import apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.placements import UndeterminedDomain
+from ganger.domain.scheduling.search.need import Area, PlacementNeed, all_nodes
 from ganger.domain.state.state import State
-from ganger.explaining.proofs.demand import PlacementNeed, placement_need_of
+from ganger.explaining.proofs.demand import placement_need_of
 
 
 def infeasibility_reason(state: State, entity: Entity, now: int) -> str | None:
@@ -43,7 +44,7 @@ def infeasibility_reason(state: State, entity: Entity, now: int) -> str | None:
     if scarce is not None:
         return scarce
     try:
-        return _too_few_pods_fit_reason(usage, need, np.arange(len(usage)))
+        return _too_few_pods_fit_reason(usage, need, all_nodes(usage.columns))
     except UndeterminedDomain:
         return None
 
@@ -122,16 +123,16 @@ def _sum_smallest_requests(resource: str, waiting: Counter[PodShape], needed: in
 # What fits on each node
 
 
-def _too_few_pods_fit_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str | None:
+def _too_few_pods_fit_reason(usage: NodeUsage, need: PlacementNeed, area: Area) -> str | None:
     """Return a reason if too few Pods fit on the nodes, even if unlike Pods did not compete; else None."""
-    places = need.candidate_node_sets(usage, rows)
+    places = need.candidate_areas(usage.columns, area)
     if not places:
         is_empty = "" in usage.columns.labels(str(need.key)).values
         return f"no node has {'a value for ' if is_empty else ''}the label {need.key}"
     if not need.is_leaf:
         return _too_few_groups_fit_reason(usage, need, places)
     most, bound = max(
-        ((_max_members_fitting(usage, need, each), each) for each in places), key=lambda found: found[0]
+        ((_max_members_fitting(usage, need, rows), rows) for _, rows in places), key=lambda found: found[0]
     )
     if most >= need.needed:
         return None
@@ -143,7 +144,7 @@ def _too_few_pods_fit_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) 
     return _describe_max_fit(most, need, "member") + (_anti_affinity_clause(usage, need, bound) or alone)
 
 
-def _too_few_groups_fit_reason(usage: NodeUsage, need: PlacementNeed, places: list[Rows]) -> str | None:
+def _too_few_groups_fit_reason(usage: NodeUsage, need: PlacementNeed, places: list[Area]) -> str | None:
     most = max(
         sum(_too_few_pods_fit_reason(usage, child, each) is None for child in need.children)
         for each in places

@@ -15,12 +15,12 @@ from ganger.domain.scheduling.group_tree import (
     GroupStatus,
     PlacedPod,
     assume_placed,
-    try_tree,
     unassume_placed_pods,
     usage_in_domain,
 )
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
+from ganger.domain.scheduling.tree_fit import try_to_fit_tree
 from ganger.domain.state.state import State
 
 
@@ -58,7 +58,7 @@ def _simulate_attempt_pod_by_pod(state: State, entity: Entity, now: int) -> Iter
     usage = policy_of(state).node_usage_for(entity, pods, now)
     if not entity.is_pod:
         trial = policy_of(state).node_usage_for(entity, pods, now)
-        outcome = try_tree(group_to_try_for(state, entity), trial, lean=state.config.siblings == "lean")
+        outcome = try_to_fit_tree(state, group_to_try_for(state, entity), trial)
         # An outcome with an error does not say where the members before the error were placed.
         if outcome.status is not GroupStatus.ERROR:
             yield from replay_refused_tree(outcome, usage, None)

@@ -16,10 +16,10 @@ from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.group_to_try import pods_to_try
-from ganger.domain.scheduling.group_tree import schedule_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
+from ganger.domain.scheduling.tree_fit import fit_tree
 from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
@@ -212,7 +212,7 @@ def entity_fits_with_node_usage(state: State, entity: Entity, usage: NodeUsage) 
         return all(
             place_pods(usage, shape, 1) for _, shape in pods_with_shapes(state, pods_to_try(state, entity))
         )
-    outcome = schedule_tree(group_to_try_for(state, entity), usage, lean=state.config.siblings == "lean")
+    outcome = fit_tree(state, group_to_try_for(state, entity), usage)
     return outcome.succeeded and bool(outcome.placed)
 
 
