@@ -463,11 +463,16 @@ class NodeUsage:
 
     def forget(self, row: int, shape: PodShape) -> None:
         """Remove an assumed Pod from its node. Remove Pods with claims in reverse order of placement."""
+        self.unassume_all([row], shape)
+
+    def unassume_all(self, rows: Sequence[int], shape: PodShape) -> None:
+        """Undo `assume_all`."""
         if self.claims is not None and shape.claimant is not None:
-            self.claims.unreserve(shape.claimant, row)
+            for row in rows:
+                self.claims.unreserve(shape.claimant, row)
             shape = shape.without_claims
-        self._add_usage([row], shape, -1)
-        if shape.host_ports:
+        self._add_usage(rows, shape, -1)
+        for row in rows if shape.host_ports else ():
             self._copy_ports_if_shared().release(self.columns.names[row], shape.host_ports)
 
     def forget_all(self, counts: Mapping[int, int], shape: PodShape) -> None:

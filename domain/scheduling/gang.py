@@ -5,6 +5,7 @@ Source: kube-scheduler 1.37, PodGroup scheduling cycle and GangScheduling's Plac
 
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
+from itertools import groupby
 from typing import TypeAlias
 
 import msgspec
@@ -145,5 +146,5 @@ def _try_members_of_shape(
 
 def _undo_placements(usage: NodeUsage, members: Sequence[Member], result: LeafResult) -> None:
     shapes = {pod.key: shape for pod, shape in members}
-    for pod, row in reversed(result.placed):
-        usage.forget(row, shapes[pod.key])
+    for shape, alike in groupby(reversed(result.placed), key=lambda each: shapes[each[0].key]):
+        usage.unassume_all([row for _, row in alike], shape)

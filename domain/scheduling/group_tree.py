@@ -263,8 +263,8 @@ def tree_error_outcome(root: GroupToTry, fault: Fault) -> GroupOutcome:
 
 
 def unassume_placed_pods(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
-    for _, shape, node in reversed(placed):
-        usage.forget(usage.columns.row[node], shape)
+    for shape, alike in groupby(reversed(placed), key=lambda each: each.shape):
+        usage.unassume_all([usage.columns.row[each.node] for each in alike], shape)
 
 
 def assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:

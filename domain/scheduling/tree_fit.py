@@ -30,7 +30,7 @@ from ganger.domain.scheduling.group_tree import (
     usage_in_domain,
 )
 from ganger.domain.scheduling.likely_orders import likely_orders
-from ganger.domain.scheduling.search.choices import likeness_of
+from ganger.domain.scheduling.search.counting import likeness_of
 from ganger.domain.scheduling.search.exact import ExactSearch, Plan
 from ganger.domain.scheduling.search.need import PlacementNeed, need_of_group
 from ganger.domain.scheduling.search.pod_kinds import (

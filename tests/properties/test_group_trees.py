@@ -16,6 +16,7 @@ from ganger.domain.scheduling.diagnosis import diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.scheduling.tree_fit import fit_tree
 from ganger.domain.state.state import State
 from ganger.explaining.detail_levels import node_overview
 from ganger.explaining.recorded_attempt import RecordedAttempt
@@ -165,14 +166,14 @@ def tree_runs(objects: list[Manifest], siblings: str) -> list[TreeRun]:
     seen: list[TreeRun] = []
     story = MemoryLog(*objects).append(SchedulerConfigured(siblings=siblings))
 
-    def watched(root: GroupToTry, usage: NodeUsage, *, lean: bool) -> GroupOutcome:
+    def watched(state: State, root: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         before = usage.used.tolist()
-        outcome = tree.schedule_tree(root, usage, lean=lean)
+        outcome = fit_tree(state, root, usage)
         seen.append(TreeRun(before, usage, outcome))
         return outcome
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(cycle, "schedule_tree", watched)
+        patch.setattr(cycle, "fit_tree", watched)
         decide(story.state, story.now)
     return seen
 

@@ -5,7 +5,7 @@ then searches (`../tree_fit.py`), and `why` searches under both policies. Start 
 
 - `need.py`: what must fit.
 - `pod_kinds.py`: the Pods, sorted into kinds that the filters cannot tell apart.
-- `choices.py`: which child groups start, and in which topology domains.
+- `choices.py`: which child groups start, and in which topology domains. `counting.py` rules most out.
 - `demand.py`: the Pods of such a choice, counted by kind.
 - `node_kinds.py`: the nodes, sorted into kinds that can take the same combinations of these Pods.
 - `packing.py`: how many nodes of each kind get each combination. `relaxation.py` guides it.

@@ -2,28 +2,25 @@
 
 The choices are made depth first, one group after the other. Three things keep their number small:
 
-- A group is tried only in the domains in which it could fit by counting, were it alone.
+- A group is tried only in the domains in which it could fit, were it alone (`counting`).
 - Before each further choice, the PodGroups chosen so far must fit together. PodGroups that share no node are
   packed apart, so a choice in one rack does not repeat the work for the others.
 - *Twins* are siblings that need the same. It makes no difference which of them start, or which gets which
   domain. So they start in their order, and take the domains in their order.
 """
 
-from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Hashable, Iterator, Sequence
+from typing import NamedTuple
 
 import numpy as np
 
 from ganger.domain.nodes.node_columns import Mask
-from ganger.domain.scheduling.placements import UndeterminedDomain
-from ganger.domain.scheduling.search.demand import GroupInArea, Placement, demand_of, split_members
+from ganger.domain.scheduling.search.counting import Counting
+from ganger.domain.scheduling.search.demand import GroupInArea, Placement
 from ganger.domain.scheduling.search.need import Area, PlacementNeed, all_nodes
 from ganger.domain.scheduling.search.packing import pack
 from ganger.domain.scheduling.search.pod_kinds import PodKinds
 from ganger.domain.scheduling.search.steps import Steps
-
-_ANY_NUMBER: Final = 2**40
 
 
 class Choice(NamedTuple):
@@ -47,10 +44,20 @@ class _Siblings(NamedTuple):
 
 
 class _Neighbours(NamedTuple):
-    """PodGroups that compete for `nodes`."""
+    """PodGroups that compete for `nodes`: those in `widest`, and those that are confined to parts of them."""
 
     nodes: Mask
-    groups: tuple[GroupInArea, ...]
+    widest: tuple[GroupInArea, ...]
+    confined: "tuple[_Neighbours, ...]" = ()
+
+    def all_groups(self) -> list[GroupInArea]:
+        return [*(group for each in self.confined for group in each.all_groups()), *self.widest]
+
+    def joined_with(self, earlier: "_Neighbours") -> "_Neighbours":
+        nodes = self.nodes | earlier.nodes
+        if len(earlier.widest[0].area.path) > len(self.widest[-1].area.path):
+            return _Neighbours(nodes, self.widest, (*self.confined, earlier))
+        return _Neighbours(nodes, earlier.widest + self.widest, self.confined + earlier.confined)
 
 
 class _Progress(NamedTuple):
@@ -59,26 +66,13 @@ class _Progress(NamedTuple):
     neighbours: tuple[_Neighbours, ...] = ()
 
 
-def likeness_of(need: PlacementNeed, kind_of: Callable[[str], int]) -> Hashable:
-    """Return a value that is equal for twins."""
-    members = Counter((kind_of(pod.key), pod.key in need.required) for pod, _ in need.members)
-    children = Counter(likeness_of(child, kind_of) for child in need.children)
-    pinned = frozenset(each.labels.get(str(need.key)) for each in need.running)
-    return need.needed, need.key, pinned, frozenset(members.items()), frozenset(children.items())
-
-
 class Choices:
     """The choices of groups and domains with which `root` fits, as far as each node can tell."""
 
     def __init__(self, root: PlacementNeed, pods: PodKinds, steps: Steps) -> None:
         self._root, self._pods, self._steps = root, pods, steps
-        numbers: dict[Hashable, int] = {}
-        self._twin = {
-            each.subject: numbers.setdefault(likeness_of(each, pods.number_of.__getitem__), len(numbers))
-            for each in root.self_and_descendants()
-        }
-        self._areas: dict[Hashable, list[tuple[Area, int]]] = {}
-        self._counts: dict[int, _Counts] = {}
+        self._counting = Counting(root, pods, steps)
+        self._twin = self._counting.twin_numbers
         self._packed: dict[Hashable, Placement | None] = {}
 
     def __iter__(self) -> Iterator[Choice]:
@@ -90,7 +84,7 @@ class Choices:
                 stack.pop()
             elif progress.tasks:
                 stack.append(self._choose_for_next_group(progress))
-            elif (placed := self._pack(progress)) is not None:
+            elif (placed := self._pack(progress.neighbours)) is not None:
                 yield Choice(progress.chosen, placed)
 
     def _choose_for_next_group(self, progress: _Progress) -> Iterator[_Progress]:
@@ -101,9 +95,9 @@ class Choices:
         need, after_twins = task.groups[task.next], task.next + 1
         while after_twins < len(task.groups) and self._are_twins(need, task.groups[after_twins]):
             after_twins += 1
-        areas = self._areas_with_room(need, task.area)
+        areas = self._counting.areas_with_room(need, task.area)
         may_skip = len(task.groups) - after_twins >= task.needed and not need.is_met
-        if len(areas) + may_skip > 1 and self._pack(progress) is None:
+        if len(areas) + may_skip > 1 and self._pack(progress.neighbours) is None:
             return
         # Twins that are still to come need room in this domain or in later ones.
         twins_needed = max(task.needed - (len(task.groups) - after_twins), 1)
@@ -133,89 +127,35 @@ class Choices:
         if not need.needed:
             return progress
         self._steps.spend(1 + len(progress.neighbours) // 4, cells=len(self._pods.usage) // 10)
-        kinds = self._counts_of(need).kinds
+        kinds = self._counting.kinds_of(need)
         nodes = np.zeros(len(self._pods.usage), dtype=np.bool_)
         nodes[area.rows] = self._pods.room[:, area.rows][kinds].any(axis=0)
         joined, apart = _Neighbours(nodes, (group,)), []
         for other in progress.neighbours:
             if (other.nodes & nodes).any():
-                joined = _Neighbours(other.nodes | joined.nodes, other.groups + joined.groups)
+                joined = joined.joined_with(other)
             else:
                 apart.append(other)
         return progress._replace(neighbours=(*apart, joined))
 
-    def _pack(self, progress: _Progress) -> Placement | None:
-        self._steps.spend(len(progress.chosen) // 20)
+    def _pack(self, neighbours: Sequence[_Neighbours]) -> Placement | None:
         placed: Placement = []
-        for _, groups in reversed(progress.neighbours):
-            key = frozenset((need.subject, area.path) for need, area in groups)
+        for each in neighbours:
+            key = frozenset((need.subject, area.path) for need, area in each.all_groups())
+            self._steps.spend(0, cells=50 * len(key))
             if key not in self._packed:
-                self._steps.spend(sum(len(need.members) for need, _ in groups) // 10)
-                self._packed[key] = pack(demand_of(groups, self._pods), self._pods, self._steps)
+                self._packed[key] = self._pack_neighbours(each)
             if (some := self._packed[key]) is None:
                 return None
-            placed[:0] = some
+            placed += some
         return placed
 
-    # Counting
-
-    def _areas_with_room(self, need: PlacementNeed, within: Area) -> list[tuple[Area, int]]:
-        """Return the domains that may have room for a group, the tightest first.
-
-        Each comes with an upper bound on how many such groups fit there.
-        """
-        key = self._twin[need.subject], within.path
-        if key not in self._areas:
-            self._steps.spend(3, cells=5 * len(within.rows))
-            try:
-                areas = need.candidate_areas(self._pods.usage.columns, within)
-            except UndeterminedDomain:
-                areas = []
-            counted = [(area, copies) for area in areas if (copies := self._count_copies(need, area))]
-            counted.sort(key=lambda each: (each[1], int(self._pods.preference[each[0].rows].sum())))
-            self._areas[key] = counted
-        return self._areas[key]
-
-    def _count_copies(self, need: PlacementNeed, area: Area) -> int:
-        if not need.needed:
-            return _ANY_NUMBER
-        if need.is_leaf:
-            return self._count_copies_of_pod_group(self._counts_of(need), area)
-        twins = Counter(self._twin[child.subject] for child in need.children)
-        copies = {
-            self._twin[child.subject]: sum(each for _, each in self._areas_with_room(child, area))
-            for child in {self._twin[child.subject]: child for child in need.children}.values()
-        }
-        if sum(min(copies[twin], count) for twin, count in twins.items()) < need.needed:
-            return 0
-        if need.needed == len(need.children):
-            return min(copies[twin] // count for twin, count in twins.items())
-        return sum(copies.values()) // need.needed
-
-    def _count_copies_of_pod_group(self, counts: "_Counts", area: Area) -> int:
-        self._steps.spend(len(counts.kinds) // 2 + 1, cells=len(counts.kinds) * len(area.rows) // 2)
-        room = {kind: self._pods.count_fitting(kind, area.rows) for kind in counts.kinds}
-        if sum(min(room[kind], pods) for kind, pods in counts.members.items()) < counts.needed:
-            return 0
-        by_kind = (room[kind] // pods for kind, pods in counts.certain.items())
-        return min([sum(room.values()) // counts.needed, *by_kind])
-
-    def _counts_of(self, need: PlacementNeed) -> "_Counts":
-        if (twin := self._twin[need.subject]) not in self._counts:
-            certain, others, needed = split_members(need, self._pods)
-            kinds = Counter(self._pods.number_of[pod.key] for pod, _ in certain)
-            members = kinds + Counter(self._pods.number_of[pod.key] for pod, _ in others)
-            self._counts[twin] = _Counts(len(certain) + needed, members, kinds)
-        return self._counts[twin]
-
-
-class _Counts(NamedTuple):
-    """A PodGroup needs `needed` of its `members`, with the `certain` ones among them. Both are by kind."""
-
-    needed: int
-    members: Counter[int]
-    certain: Counter[int]
-
-    @property
-    def kinds(self) -> list[int]:
-        return list(self.members)
+    def _pack_neighbours(self, neighbours: _Neighbours) -> Placement | None:
+        """Pack PodGroups together. A router for groups in many racks mostly fits into what they leave."""
+        if neighbours.confined:
+            if (confined := self._pack(neighbours.confined)) is None:
+                return None
+            self._steps.spend(len(confined) // 20, cells=3 * self._pods.room.size)
+            if (widest := pack(neighbours.widest, self._pods.beside(confined), self._steps)) is not None:
+                return confined + widest
+        return pack(neighbours.all_groups(), self._pods, self._steps)

@@ -38,8 +38,11 @@ class Demand(NamedTuple):
     pools: list[Pool]
 
 
-def demand_of(groups: Sequence[GroupInArea], pods: PodKinds) -> Demand:
-    """Count the Pods that these PodGroups need. Each must have enough members."""
+def demand_of(groups: Sequence[GroupInArea], pods: PodKinds, *, with_spares: bool = False) -> Demand:
+    """Count the Pods that these PodGroups need. Each must have enough members.
+
+    Members that there is no reason to choose are left out, unless `with_spares` is set.
+    """
     demand, numbers = Demand([], []), dict[Hashable, int]()
 
     def add(members: Sequence[Member], area: Area, pool: int | None = None) -> None:
@@ -51,21 +54,31 @@ def demand_of(groups: Sequence[GroupInArea], pods: PodKinds) -> Demand:
             demand.lots[numbers[kind, area.path, pool]].members.append(member)
 
     for need, area in groups:
-        required, others, needed = split_members(need, pods)
+        required, others, needed = split_members(need) if with_spares else narrow_choice(need, pods)
         add(required, area)
-        if needed:
+        if others:
             first = len(demand.lots)
             add(others, area, len(demand.pools))
             demand.pools.append(Pool(needed, others, list(range(first, len(demand.lots)))))
     return demand
 
 
-def split_members(need: PlacementNeed, pods: PodKinds) -> tuple[list[Member], list[Member], int]:
-    """Return the members that a PodGroup certainly needs, those to choose from, and how many to choose."""
+class MemberChoice(NamedTuple):
+    """A PodGroup needs all `certain` members, and any `needed` of the `others`."""
+
+    certain: list[Member]
+    others: list[Member]
+    needed: int
+
+
+def split_members(need: PlacementNeed) -> MemberChoice:
     required = [member for member in need.members if member[0].key in need.required]
     others = [member for member in need.members if member[0].key not in need.required]
-    needed = max(need.needed - len(required), 0)
+    return MemberChoice(required, others, max(need.needed - len(required), 0))
+
+
+def narrow_choice(need: PlacementNeed, pods: PodKinds) -> MemberChoice:
+    """Like `split_members`, but where it makes no difference which members are chosen, take the first."""
+    required, others, needed = choice = split_members(need)
     has_choice = 0 < needed < len(others) and len({pods.number_of[pod.key] for pod, _ in others}) > 1
-    if has_choice or needed > len(others):
-        return required, others, needed
-    return [*required, *others[:needed]], [], 0
+    return choice if has_choice or needed > len(others) else MemberChoice([*required, *others[:needed]], [], 0)

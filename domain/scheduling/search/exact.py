@@ -11,7 +11,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from ganger.domain.scheduling.search.choices import Choice, Choices
-from ganger.domain.scheduling.search.demand import Placement, demand_of
+from ganger.domain.scheduling.search.demand import Placement
 from ganger.domain.scheduling.search.need import PlacementNeed
 from ganger.domain.scheduling.search.pod_by_pod import PodByPod, order_that_filters_allow
 from ganger.domain.scheduling.search.pod_kinds import PodKinds
@@ -58,15 +58,13 @@ class ExactSearch:
     def is_complete(self) -> bool:
         """Whether finding no plan proves that there is none.
 
-        The search does not try every volume and device. Nor does it place a Pod beyond the minimum, which
-        could satisfy the affinity of a needed Pod, or even out its spread.
+        The search does not try every volume and device. Nor does it start a group beyond the minimum, whose
+        Pods could satisfy the affinity of a needed Pod, or even out its spread.
         """
-        if self._pods.has_claims:
-            return False
-        if not any(self._pods.follows_members) or (self._need.is_leaf and not self._need.required):
-            return True
-        groups = self._need.self_and_descendants()
-        return all(each.needed >= len(each.members) + len(each.children) for each in groups)
+        has_spare_groups = any(
+            each.needed < len(each.children) for each in self._need.self_and_descendants()
+        )
+        return not (self._pods.has_claims or (has_spare_groups and any(self._pods.follows_members)))
 
     def _place_with_filters(self, choice: Choice) -> Placement | None:
         pods, steps = self._pods, self._steps
@@ -74,4 +72,4 @@ class ExactSearch:
             return choice.placed
         if (placed := order_that_filters_allow(choice.placed, pods, steps)) is not None:
             return placed
-        return PodByPod(demand_of([each for each in choice.groups if each.need.is_leaf], pods), pods, steps).run()
+        return PodByPod([each for each in choice.groups if each.need.is_leaf], pods, steps).run()

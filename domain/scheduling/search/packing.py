@@ -17,7 +17,7 @@ from typing import Final
 import numpy as np
 
 from ganger.domain.nodes.greedy import Numbers
-from ganger.domain.scheduling.search.demand import Demand, Placement
+from ganger.domain.scheduling.search.demand import Demand, GroupInArea, Placement, demand_of
 from ganger.domain.scheduling.search.node_kinds import NodeKind, node_kinds_for
 from ganger.domain.scheduling.search.pod_kinds import PodKinds
 from ganger.domain.scheduling.search.relaxation import Share, Supply, fractional_packing
@@ -27,8 +27,10 @@ _WHOLE: Final = 2**24
 """The denominator of a share of the nodes."""
 
 
-def pack(demand: Demand, pods: PodKinds, steps: Steps) -> Placement | None:
-    """Return nodes for the Pods such that each node can take its own; None if there are no such nodes."""
+def pack(groups: Sequence[GroupInArea], pods: PodKinds, steps: Steps) -> Placement | None:
+    """Return nodes for the PodGroups' minimums such that each node can take its Pods; None if there are none."""
+    steps.spend(sum(len(need.members) for need, _ in groups) // 10)
+    demand = demand_of(groups, pods)
     kinds = node_kinds_for(demand.lots, pods, steps)
     if not kinds:
         return None

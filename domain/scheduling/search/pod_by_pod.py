@@ -6,7 +6,7 @@ tell apart, only one is tried. The cost still grows exponentially with the Pods.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ from ganger.domain.nodes.filter import feasible_nodes, fits_on_node
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.topology_counts import topology_counts_of
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.search.demand import Demand, Placement
+from ganger.domain.scheduling.search.demand import GroupInArea, Placement, demand_of
 from ganger.domain.scheduling.search.node_kinds import group_equal_lines
 from ganger.domain.scheduling.search.pod_kinds import PodKinds, is_one_node_each, required_rules
 from ganger.domain.scheduling.search.steps import Steps
@@ -54,11 +54,17 @@ def _forget(placed: Placement, pods: PodKinds) -> None:
 
 
 class PodByPod:
-    """A depth-first search for the node of each needed Pod. It leaves the node usage as it was."""
+    """A depth-first search for the node of each needed Pod. It leaves the node usage as it was.
 
-    def __init__(self, demand: Demand, pods: PodKinds, steps: Steps) -> None:
+    A needed Pod can depend on a spare one, for example on one of another group. So these are tried too, last.
+    """
+
+    def __init__(self, groups: Sequence[GroupInArea], pods: PodKinds, steps: Steps) -> None:
+        self._follows = any(pods.follows_members)
+        # In a single PodGroup, a spare Pod that has a node counts towards the minimum.
+        self._tries_spares = self._follows and (len(groups) > 1 or bool(groups[0].need.required))
+        demand = demand_of(groups, pods, with_spares=self._tries_spares)
         self._lots, self._pods, self._steps = demand.lots, pods, steps
-        self._follows = any(pods.follows_members[lot.kind] for lot in demand.lots)
         # A task is to place a number of Pods out of some lots.
         pooled = {lot for pool in demand.pools for lot in pool.lots}
         whole = [number for number in range(len(demand.lots)) if number not in pooled]
@@ -70,12 +76,12 @@ class PodByPod:
         self._lots_on: dict[int, tuple[int, ...]] = {}
 
     def run(self) -> Placement | None:
-        needed, stack, seen = sum(pods for _, pods in self._tasks), [self._place_one_more()], set()
+        stack, seen = [self._place_one_more()], set()
         try:
             while stack:
                 if not next(stack[-1], False):
                     stack.pop()
-                elif len(self._placed) == needed:
+                elif all(self._is_done(*task) for task in self._tasks):
                     return list(self._placed)
                 elif (state := frozenset(Counter(map(self._likeness, self._lots_on)).items())) not in seen:
                     seen.add(state)
@@ -83,6 +89,9 @@ class PodByPod:
             return None
         finally:
             _forget(self._placed, self._pods)
+
+    def _is_done(self, lots: Sequence[int], needed: int) -> bool:
+        return sum(self._counts[lot] for lot in lots) >= needed
 
     def _likeness(self, row: int) -> tuple[int, tuple[int, ...]]:
         return self._alike[row], self._lots_on.get(row, ())
@@ -111,18 +120,21 @@ class PodByPod:
 
     def _next_lots(self) -> list[tuple[int, Rows]]:
         """Return the lots from which the next Pod is tried, each with the nodes on which it fits."""
-        tasks = []
+        tasks, spares = [], []
         for lots, needed in self._tasks:
-            if sum(self._counts[lot] for lot in lots) < needed:
-                left = [lot for lot in lots if self._counts[lot] < len(self._lots[lot].members)]
-                tasks.append([(lot, self._nodes_for_next_pod(lot)) for lot in left])
+            left = (lot for lot in lots if self._counts[lot] < len(self._lots[lot].members))
+            with_nodes = ((lot, self._nodes_for_next_pod(lot)) for lot in left)
+            if not self._is_done(lots, needed):
+                tasks.append(list(with_nodes))
+            elif self._tries_spares:
+                spares.append(list(with_nodes))
         tasks.sort(key=lambda task: sum(len(rows) for _, rows in task))
         if not self._follows:
             return tasks[0]
         for task in tasks:
             if not any(len(rows) or self._pods.follows_members[self._lots[lot].kind] for lot, rows in task):
                 return []
-        return [each for task in tasks for each in task]
+        return [each for task in (*tasks, *spares) for each in task]
 
     def _nodes_for_next_pod(self, number: int) -> Rows:
         lot = self._lots[number]

@@ -9,6 +9,7 @@ exceptions: a member can satisfy a required Pod affinity, and it can even out a 
 """
 
 from collections.abc import Hashable, Iterator, Sequence
+from copy import copy
 from math import gcd
 from typing import Final, NamedTuple
 
@@ -30,6 +31,7 @@ from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.search.steps import Steps
 
@@ -110,7 +112,8 @@ class PodKinds:
     """
 
     def __init__(self, kinds: Sequence[PodKind], usage: NodeUsage, steps: Steps) -> None:
-        steps.spend(len(kinds) * (10 + len(kinds) // 4), cells=len(kinds) * len(usage))
+        with_rules = [one for one, kind in enumerate(kinds) if _has_rules_about_pods(kind.shape)]
+        steps.spend(len(kinds) * (10 + len(with_rules) // 4), cells=3 * len(kinds) * len(usage))
         self.usage, self.shapes = usage, [kind.shape for kind in kinds]
         self.number_of = {key: number for number, kind in enumerate(kinds) for key in kind.keys}
         unbound = [self._without_rules_that_follow_members(shape) for shape in self.shapes]
@@ -121,15 +124,23 @@ class PodKinds:
         self.is_decided_by_nodes = not (self.has_claims or any(self.follows_members))
         self.conflicts: Mask = np.zeros((len(kinds), len(kinds)), dtype=np.bool_)
         self.apart: list[list[str]] = [[] for _ in kinds]
-        for one, shape in enumerate(self.shapes):
-            if shape.host_ports or (shape.peer is not None and shape.peer.terms is not None):
-                self._note_conflicts_of(one)
-        self.room: Numbers = np.array(
-            [self._room_alone(one, len(kind.keys)) for one, kind in enumerate(kinds)], dtype=np.int64
-        )
+        for one in with_rules:
+            self._note_conflicts_of(one)
+        self._counts = [len(kind.keys) for kind in kinds]
+        self.room = self._room_for_each_kind_alone()
         gpus = {column for shape in self.shapes for column, _ in usage.request_vector(shape).gpus}
         free_gpus = sum(map(usage.free, sorted(gpus)), usage.columns.has_gpus.astype(np.int64))
         self.preference: Rows = np.unique(free_gpus, return_inverse=True)[1]
+
+    def beside(self, placed: Sequence[tuple[Member, int]]) -> "PodKinds":
+        """Return a copy in which these Pods take up their nodes."""
+        other = copy(self)
+        other.free, other.nodes = self.free.copy(), self.nodes.copy()
+        kinds, rows = [self.number_of[pod.key] for (pod, _), _ in placed], [row for _, row in placed]
+        np.subtract.at(other.free, rows, self.requests[kinds])
+        np.logical_and.at(other.nodes.T, rows, ~self.conflicts[kinds])
+        other.room = other._room_for_each_kind_alone()
+        return other
 
     def count_fitting(self, kind: int, rows: Rows) -> int:
         """Return an upper bound on the Pods of one kind that fit on `rows` together."""
@@ -140,7 +151,7 @@ class PodKinds:
         return most
 
     def _without_rules_that_follow_members(self, shape: PodShape) -> PodShape:
-        if (peer := shape.peer) is None:
+        if (peer := shape.peer) is None or not _has_rules_about_pods(shape):
             return shape
         members = [each.peer for each in self.shapes if each.peer is not None]
         spread = tuple(
@@ -176,11 +187,17 @@ class PodKinds:
                     self.apart[one].append(term.topology_key)
             self.conflicts[[one, other], [other, one]] |= conflicts
 
-    def _room_alone(self, kind: int, pods: int) -> AmountArray:
-        asked = self.requests[kind] > 0
-        most = 1 if self.conflicts[kind, kind] else pods
-        room: AmountArray = (self.free[:, asked] // self.requests[kind, asked]).min(axis=1, initial=most)
-        return np.where(self.nodes[kind], room, 0)
+    def _room_for_each_kind_alone(self) -> Numbers:
+        room = np.zeros(self.nodes.shape, dtype=np.int64)
+        for kind, (requests, pods) in enumerate(zip(self.requests.tolist(), self._counts, strict=True)):
+            limits = self.nodes[kind] * (1 if self.conflicts[kind, kind] else pods)
+            asked = ((free, request) for free, request in zip(self.free.T, requests, strict=True) if request)
+            room[kind] = count_pods_that_fit_per_node(asked, limits)
+        return room
+
+
+def _has_rules_about_pods(shape: PodShape) -> bool:
+    return bool(shape.host_ports) or any(True for _ in required_rules(shape))
 
 
 def _requests_and_free_amounts(shapes: Sequence[PodShape], usage: NodeUsage) -> tuple[AmountArray, AmountArray]:

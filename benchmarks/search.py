@@ -1,0 +1,62 @@
+"""Decisions for a job with three roles, for which the usual order of its Pods fails."""
+
+import random
+import time
+from collections.abc import Callable
+from typing import Final
+
+from benchmarks.harness import THE_COST, Row, median_ratio
+from ganger.domain.cycle import decide
+from ganger.domain.default_configuration import default_policy_config
+from ganger.domain.kube.policy import GPU
+from ganger.testing.manifests import Manifest, group, node, pod
+from ganger.testing.memory_log import MemoryLog
+
+NODES: Final = 5_000
+ROLES: Final = {"prefill": (3, 16), "decode": (2, 12), "rollout": (2, 7)}
+"""The GPUs and cpu of each role. One Pod of each fills a node with 7 free GPUs, and no other mix does."""
+IN_ROLE: Final = 334
+
+
+def measure() -> list[Row]:
+    usual = _decision(roomy=IN_ROLE + 100, outcome="scheduled")
+    cases = {
+        "another order places it": _decision(
+            roomy=IN_ROLE + 100, outcome="scheduled", pinned=IN_ROLE // 3 + 1
+        ),
+        "only the exact search places it": _decision(roomy=IN_ROLE, outcome="scheduled"),
+        "one node is missing": _decision(roomy=IN_ROLE - 1, outcome="unschedulable"),
+    }
+    return [
+        Row(
+            "P270",
+            f"{len(ROLES) * IN_ROLE:,} Pods of three roles on {NODES:,} nodes: {name}",
+            "the usual order places them",
+            1 / median_ratio(case, usual, runs=11, timer=time.process_time),
+            THE_COST,
+        )
+        for name, case in cases.items()
+    ]
+
+
+def _decision(*, roomy: int, outcome: str, pinned: int = 0) -> Callable[[], None]:
+    """`roomy` nodes have 7 free GPUs, the others one. The last role needs the first `pinned` nodes, if any."""
+    rng, objects = random.Random(1), list[Manifest]()
+    for number in range(NODES):
+        name, labels = f"n{number:04}", {"model": "new" if number < pinned else "old"}
+        used = {"cpu": f"{rng.randrange(1, 20_000)}m", "memory": f"{rng.randrange(1, 200_000)}Mi"}
+        objects.append(node(name, gpu=8, cpu="64", memory="512Gi", labels=labels))
+        objects.append(pod(f"old-{number}", gpu=1 if number < roomy else 7, node=name, **used))
+    objects.append(group("job", len(ROLES) * IN_ROLE))
+    for role, (gpus, cpu) in ROLES.items():
+        spec = {"nodeSelector": {"model": "new"}} if pinned and role == "rollout" else {}
+        amounts = {"gpu": gpus, "cpu": str(cpu), "memory": f"{4 * cpu + 1}Gi"}
+        objects += (pod(f"{role}-{number:03}", group="job", **amounts, **spec) for number in range(IN_ROLE))
+    log = MemoryLog(*objects).append(default_policy_config(GPU))
+
+    def decide_once() -> None:
+        decision = decide(log.state, log.now)
+        assert decision is not None
+        assert (decision.attempt.outcome, decision.attempt.search_stopped) == (outcome, False)
+
+    return decide_once
