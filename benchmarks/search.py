@@ -40,7 +40,7 @@ def measure() -> list[Row]:
 
 
 def _decision(*, roomy: int, outcome: str, pinned: int = 0) -> Callable[[], None]:
-    """`roomy` nodes have 7 free GPUs, the others one. The last role needs the first `pinned` nodes, if any."""
+    """`roomy` nodes have 7 free GPUs, the others one. With `pinned`, one role needs the first nodes."""
     rng, objects = random.Random(1), list[Manifest]()
     for number in range(NODES):
         name, labels = f"n{number:04}", {"model": "new" if number < pinned else "old"}

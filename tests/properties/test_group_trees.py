@@ -15,8 +15,8 @@ from ganger.domain.scheduling import group_tree as tree
 from ganger.domain.scheduling.diagnosis import diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
-from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.scheduling.tree_fit import fit_tree
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.explaining.detail_levels import node_overview
 from ganger.explaining.recorded_attempt import RecordedAttempt

@@ -23,7 +23,6 @@ from support.reference.roles import (
 from support.suite.rounds import rounds
 
 GPU = default_policy_config("gpu")
-GPU = __import__("msgspec").structs.replace(GPU, siblings="lean")
 
 
 def after_one_attempt(world):

@@ -33,7 +33,7 @@ def node_kinds_for(lots: Sequence[Lot], pods: PodKinds, steps: Steps) -> list[No
     rows = np.flatnonzero(allowed.any(axis=0))
     kinds = []
     for alike in group_equal_lines(allowed[:, rows].T):
-        numbers = np.flatnonzero(allowed[:, rows[alike[0]]])
+        numbers = np.flatnonzero(allowed[:, rows[alike[0]]]).tolist()
         for some, combinations in _kinds_by_free_amounts([lots[n] for n in numbers], rows[alike], pods, steps):
             of_all_lots = np.zeros((len(combinations), len(lots)), dtype=np.int64)
             of_all_lots[:, numbers] = combinations
@@ -89,7 +89,7 @@ def _combinations(
     """Return all numbers of Pods, up to `most` of each lot, that may fit on a node, and what they use."""
     largest, kinds = free.max(axis=0), [lot.kind for lot in lots]
     counts = np.zeros((1, len(lots)), dtype=np.int64)
-    used = np.zeros((1, len(largest)), dtype=free.dtype)
+    used: AmountArray = np.zeros_like(free[:1])
     for number, kind in enumerate(kinds):
         steps.spend(0, cells=5 * counts.size * (most[number] + 1))
         may_join = np.flatnonzero(~counts[:, pods.conflicts[kind, kinds]].any(axis=1))

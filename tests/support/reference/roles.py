@@ -26,7 +26,7 @@ class Host(NamedTuple):
 
 
 class Role(NamedTuple):
-    """Equal Pods, with the label `app: NAME`. `near` and `apart` are pairs of such a name and a node label."""
+    """Equal Pods, with the label `app: NAME`. `near` and `apart` are such a name and a node label."""
 
     name: str
     group: str

@@ -1,0 +1,150 @@
+"""If the usual order of a job's Pods fails, the policy gpu searches for a placement."""
+
+from collections import Counter
+
+import pytest
+
+from ganger.domain import events as ev
+from ganger.testing.manifests import composite, group, node, pod, topology_constraint
+from support.objects.gpu_cluster import HIGH, GpuCluster, job
+
+PREFERRED_RACK = "kueue.x-k8s.io/podset-preferred-topology"
+
+
+def sevens(count, prefix="n", **labels):
+    return [node(f"{prefix}{number}", cpu="64", gpu=7, labels=labels) for number in range(count)]
+
+
+def members(name, sizes, **spec):
+    return [
+        pod(f"{name}-{number}", gpu=gpus, group=name, restartPolicy="Never", **spec)
+        for number, gpus in enumerate(sizes)
+    ]
+
+
+def tight_gang(name="job", nodes=2, of_group=None, **spec):
+    """Each node of 7 GPUs must get 3 + 2 + 2. Packing the largest or the smallest Pods first wastes a GPU."""
+    return [group(name, 3 * nodes, **(of_group or {})), *members(name, [3, 2, 2] * nodes, **spec)]
+
+
+@pytest.mark.parametrize(("policy", "bound"), [("gpu", 6), ("kube-scheduler", 0)])
+def test_only_the_policy_gpu_searches(policy, bound):
+    small = [node(f"n{number}", cpu="64", gpu=gpus) for number, gpus in enumerate((8, 2, 2, 2))]
+    gang = [group("job", 6), *members("job", [1, 1, 1, 1, 2, 8])]
+    assert len(GpuCluster(*small, policy=policy).submit(gang).nodes_of("job")) == bound
+
+
+def test_gang_starts_although_no_order_of_its_pods_works():
+    assert GpuCluster(*sevens(2)).submit(tight_gang()).nodes_of("job") == ["n0"] * 3 + ["n1"] * 3
+
+
+@pytest.mark.parametrize("pinned_first", [False, True])
+def test_order_of_creation_makes_no_difference(pinned_first):
+    pods = [pod("any", gpu=7, group="job"), pod("pinned", gpu=7, group="job", nodeSelector={"model": "new"})]
+    cluster = GpuCluster(*sevens(1, "a", model="new"), *sevens(1, "b"))
+    cluster.submit([group("job", 2), *(pods[::-1] if pinned_first else pods)])
+    assert (cluster.node_of("pinned"), cluster.node_of("any")) == ("a0", "b0")
+
+
+def test_gang_that_fits_evicts_nothing():
+    cluster = GpuCluster(*sevens(3)).submit(job("other", 7, node="n2"))
+    cluster.submit(tight_gang(of_group=HIGH, **HIGH))
+    assert (len(cluster.nodes_of("job")), cluster.evicted()) == (6, [])
+
+
+def test_preemption_evicts_only_what_the_search_needs():
+    cluster = GpuCluster(*sevens(3)).submit(job("one", 7, node="n1"), job("two", 7, node="n2"))
+    cluster.submit(tight_gang(of_group=HIGH, **HIGH)).run(60)
+    assert (len(cluster.nodes_of("job")), len(cluster.evicted())) == (6, 1)
+
+
+def test_gang_holds_the_nodes_on_which_only_the_search_can_place_it():
+    cluster = GpuCluster(*sevens(2), holdAfter="1m", holdFactor=0).submit(job("other", 1, node="n1"))
+    assert cluster.submit(tight_gang()).run(60).held() == {"job": ("n0", "n1")}
+    assert len(cluster.submit(job("small", 1)).end("other").nodes_of("job")) == 6
+
+
+def test_search_leaves_the_nodes_of_a_preemptor_alone():
+    cluster = GpuCluster(*sevens(2)).submit(job("old", 3, node="n1", terminationGracePeriodSeconds=600))
+    cluster.submit(job("vip", 7, 2, **HIGH), [group("job", 2), *members("job", [2, 1])])
+    assert (cluster.evicted(), cluster.nodes_of("job")) == (["old"], [])
+
+
+def test_spare_members_take_what_the_search_leaves():
+    cluster = GpuCluster(*sevens(2), node("one", gpu=1))
+    gangs = [*tight_gang(of_group={"parent": "top"}), group("extra", 1, parent="top")]
+    cluster.submit([composite("top", 2), *gangs, *members("extra", [None, 1, 1])])
+    assert len(cluster.nodes_of("job")) == 6
+    assert [cluster.node_of(f"extra-{number}") is None for number in range(3)] == [False, False, True]
+
+
+def test_further_group_of_a_running_tree_is_searched_for():
+    cluster = GpuCluster(*sevens(2)).submit(
+        [composite("top", 1), group("first", 1, parent="top"), *members("first", [None])]
+    )
+    assert len(cluster.submit(tight_gang(of_group={"parent": "top"})).nodes_of("job")) == 6
+
+
+@pytest.mark.parametrize(("siblings", "bound"), [("lean", 6), ("greedy", 0)])
+def test_stated_greedy_holds_no_spare_pod_back(siblings, bound):
+    tree = [composite("top", 2), group("extra", 1, parent="top"), *members("extra", [None, 1])]
+    cluster = GpuCluster(*sevens(2), siblings=siblings).submit(
+        [*tree, *tight_gang(of_group={"parent": "top"})]
+    )
+    assert len(cluster.nodes_of("job")) == bound
+
+
+def test_minimum_is_made_of_the_members_with_the_highest_priority():
+    gang = job("job", 1, 7, minimum=6, foreign=True)[0]
+    pods = [*members("job", [3, 3, 2, 2, 2, 2], **HIGH), pod("job-low", gpu=1, group="job")]
+    cluster = GpuCluster(*sevens(2), node("one", gpu=1)).submit([gang, *pods])
+    assert len(cluster.nodes_of("job")) == 7
+
+
+def test_each_replica_gets_a_rack_and_the_router_what_is_left():
+    racks = [each for rack in range(30) for each in sevens(2, f"r{rack}-", rack=f"r{rack}")]
+    in_rack = {"parent": "top", **topology_constraint("rack")}
+    replicas = [each for number in range(30) for each in tight_gang(f"g{number}", of_group=in_rack)]
+    router = [group("router", 1, parent="top"), *members("router", [None])]
+    cluster = GpuCluster(*racks).submit([composite("top", 31), *router, *replicas])
+    assert cluster.nodes_of("router")
+    for number in range(30):
+        assert list(Counter(name.partition("-")[0] for name in cluster.nodes_of(f"g{number}")).values()) == [
+            6
+        ]
+
+
+def test_search_prefers_one_rack_if_the_gang_does():
+    cluster = GpuCluster(*sevens(1, "a", rack="a"), *sevens(2, "b", rack="b"), *sevens(1, "c", rack="c"))
+    cluster.submit(tight_gang(nodes=3, annotations={PREFERRED_RACK: "rack"}))
+    assert len({name[0] for name in cluster.nodes_of("job")}) == 2
+
+
+def test_amounts_beyond_64_bits_are_searched_exactly():
+    unit = 2**70
+    large = [node(f"n{number}", gpu=7, memory=str(7 * unit + number)) for number in range(2)]
+    pods = [
+        pod(f"job-{number}", gpu=size, memory=str(size * unit - number), group="job")
+        for number, size in enumerate([3, 2, 2] * 2)
+    ]
+    assert len(GpuCluster(*large).submit([group("job", 6), *pods]).nodes_of("job")) == 6
+
+
+def one_rack_too_few(racks):
+    """Each Pod wants a rack to itself. No count shows that they do not fit, since they are of many sizes."""
+    term = {"labelSelector": {"matchLabels": {"app": "job"}}, "topologyKey": "rack"}
+    apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    hosts = [each for rack in range(racks) for each in sevens(2, f"r{rack}-", rack=f"r{rack}")]
+    sizes = [1 + number % 3 for number in range(racks + 1)]
+    return GpuCluster(*hosts), [
+        group("job", racks + 1),
+        *members("job", sizes, labels={"app": "job"}, affinity=apart),
+    ]
+
+
+@pytest.mark.parametrize(("racks", "stopped"), [(3, False), (20, True)])
+def test_attempt_says_if_the_limit_ended_its_search(racks, stopped):
+    cluster, gang = one_rack_too_few(racks)
+    (attempt,) = cluster.submit(gang).told(ev.GroupAttempted)
+    assert (attempt.outcome, attempt.search_stopped) == ("unschedulable", stopped)
+    assert ("the search for another placement reached its limit" in attempt.groups[0].message) is stopped
