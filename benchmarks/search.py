@@ -1,4 +1,4 @@
-"""Decisions for a job with three roles, for which the usual order of its Pods fails."""
+"""The search for a placement: what it costs, and how many of the jobs that fit it starts."""
 
 import random
 import time
@@ -8,17 +8,39 @@ from typing import Final
 from benchmarks.harness import THE_COST, Row, median_ratio
 from ganger.domain.cycle import decide
 from ganger.domain.default_configuration import default_policy_config
-from ganger.domain.kube.policy import GPU
+from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.testing.manifests import Manifest, group, node, pod
 from ganger.testing.memory_log import MemoryLog
+from support.reference.roles import World, draw_world, fits, manifests_of
 
 NODES: Final = 5_000
 ROLES: Final = {"prefill": (3, 16), "decode": (2, 12), "rollout": (2, 7)}
 """The GPUs and cpu of each role. One Pod of each fills a node with 7 free GPUs, and no other mix does."""
 IN_ROLE: Final = 334
+SEEDS: Final = 2_000
 
 
 def measure() -> list[Row]:
+    return [*_costs(), *_shares(rules=False), *_shares(rules=True)]
+
+
+def _shares(*, rules: bool) -> list[Row]:
+    worlds = [world for seed in range(SEEDS) if fits(world := draw_world(seed, rules=rules))]
+    what = f"{len(worlds):,} jobs that fit, {'with' if rules else 'without'} rules between Pods"
+    shares = {policy: sum(_starts(each, policy) for each in worlds) for policy in (KUBE_SCHEDULER, GPU)}
+    return [
+        Row("P271", f"{what}: started by {policy}", "brute force", 100 * started / len(worlds), " %")
+        for policy, started in shares.items()
+    ]
+
+
+def _starts(world: World, policy: str) -> bool:
+    log = MemoryLog(*manifests_of(world)).append(default_policy_config(policy))
+    decision = decide(log.state, log.now)
+    return decision is not None and bool(decision.bindings)
+
+
+def _costs() -> list[Row]:
     usual = _decision(roomy=IN_ROLE + 100, outcome="scheduled")
     cases = {
         "another order places it": _decision(

@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import partial
 
 from ganger.domain.kube import messages as texts
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.fewest_racks import try_in_fewest_racks
 from ganger.domain.scheduling.group_to_try import GroupToTry
@@ -56,7 +57,7 @@ def try_to_fit_tree(state: State, root: GroupToTry, usage: NodeUsage, *, lean: b
     """Like `fit_tree`, but child groups do not inherit failures, and placing no Pod can be a success."""
     lean = (lean or state.config.siblings == "lean") and root.most is None
     outcome = try_tree(root, usage, lean=lean)
-    if state.policy is None or not _has_refusal(outcome) or _is_gang_of_equal_pods(root):
+    if state.policy is None or not _has_refusal(outcome) or _is_gang_of_equal_pods(root, usage):
         return outcome
     search = _Search(Steps(len(usage), sum(len(each.members) for each in root.walk_groups())), lean)
     outcome = search.improve(root, outcome, usage)
@@ -70,21 +71,25 @@ def _has_refusal(outcome: GroupOutcome) -> bool:
     return any(map(_has_refusal, outcome.children))
 
 
-def _is_gang_of_equal_pods(group: GroupToTry) -> bool:
-    """The commonest case of `_order_can_matter`, told without a look at the rules."""
-    shape = group.shape_shared_by_all_members() if group.is_leaf else None
-    return shape is not None and shape.peer is None
+def _is_gang_of_equal_pods(group: GroupToTry, usage: NodeUsage) -> bool:
+    """The commonest case in which the order cannot matter, told without sorting the Pods into kinds."""
+    shapes = {shape for _, shape in group.members}
+    return len(shapes) == 1 and not _has_competing_rules(shapes.pop(), usage)
 
 
 def _order_can_matter(need: PlacementNeed, kinds: Sequence[PodKind], usage: NodeUsage) -> bool:
-    """Whether the Pods or the groups differ, or equal Pods have rules that can work against each other."""
     if len(kinds) != 1:
         return bool(kinds)
-    keys = [rule.topology_key for rule in required_rules(kinds[0].shape)]
-    if sum(not is_one_node_each(usage.columns, key) for key in keys) > 1:
-        return True
-    groups = need.self_and_descendants()
-    return any(len({likeness_of(child, lambda _: 0) for child in each.children}) > 1 for each in groups)
+    return _has_competing_rules(kinds[0].shape, usage) or any(
+        len({likeness_of(child, lambda _: 0) for child in group.children}) > 1
+        for group in need.self_and_descendants()
+    )
+
+
+def _has_competing_rules(shape: PodShape, usage: NodeUsage) -> bool:
+    """Whether several of a Pod's rules reach beyond its node, so that even equal Pods can choose badly."""
+    keys = [rule.topology_key for rule in required_rules(shape)]
+    return len(keys) > 1 and sum(not is_one_node_each(usage.columns, key) for key in keys) > 1
 
 
 class _Search:

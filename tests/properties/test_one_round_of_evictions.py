@@ -121,7 +121,7 @@ def play(seed):
 
 
 @pytest.mark.slow(one_in=5)
-@pytest.mark.parametrize("first", range(0, 200, SEEDS_PER_CASE))
+@pytest.mark.parametrize("first", [*range(0, 200, SEEDS_PER_CASE), 320])
 def test_preemptor_starts_after_one_round_of_evictions(first):
     results = {seed: play(seed)[1] for seed in range(first, first + SEEDS_PER_CASE)}
     fine = {(0, False), (0, True), (1, True)}

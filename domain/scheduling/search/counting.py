@@ -74,7 +74,9 @@ class Counting:
             return self._count_copies_of_pod_group(self._counts_of(need), area)
         examples = {self.twin_numbers[child.subject]: child for child in need.children}
         twins = Counter(self.twin_numbers[child.subject] for child in need.children)
-        copies = {twin: sum(n for _, n in self.areas_with_room(child, area)) for twin, child in examples.items()}
+        copies = {
+            twin: sum(n for _, n in self.areas_with_room(child, area)) for twin, child in examples.items()
+        }
         if sum(min(copies[twin], count) for twin, count in twins.items()) < need.needed:
             return 0
         if need.needed == len(need.children):

@@ -81,4 +81,6 @@ def narrow_choice(need: PlacementNeed, pods: PodKinds) -> MemberChoice:
     """Like `split_members`, but where it makes no difference which members are chosen, take the first."""
     required, others, needed = choice = split_members(need)
     has_choice = 0 < needed < len(others) and len({pods.number_of[pod.key] for pod, _ in others}) > 1
-    return choice if has_choice or needed > len(others) else MemberChoice([*required, *others[:needed]], [], 0)
+    return (
+        choice if has_choice or needed > len(others) else MemberChoice([*required, *others[:needed]], [], 0)
+    )

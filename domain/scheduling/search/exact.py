@@ -61,9 +61,7 @@ class ExactSearch:
         The search does not try every volume and device. Nor does it start a group beyond the minimum, whose
         Pods could satisfy the affinity of a needed Pod, or even out its spread.
         """
-        has_spare_groups = any(
-            each.needed < len(each.children) for each in self._need.self_and_descendants()
-        )
+        has_spare_groups = any(each.needed < len(each.children) for each in self._need.self_and_descendants())
         return not (self._pods.has_claims or (has_spare_groups and any(self._pods.follows_members)))
 
     def _place_with_filters(self, choice: Choice) -> Placement | None:

@@ -34,7 +34,9 @@ def node_kinds_for(lots: Sequence[Lot], pods: PodKinds, steps: Steps) -> list[No
     kinds = []
     for alike in group_equal_lines(allowed[:, rows].T):
         numbers = np.flatnonzero(allowed[:, rows[alike[0]]]).tolist()
-        for some, combinations in _kinds_by_free_amounts([lots[n] for n in numbers], rows[alike], pods, steps):
+        for some, combinations in _kinds_by_free_amounts(
+            [lots[n] for n in numbers], rows[alike], pods, steps
+        ):
             of_all_lots = np.zeros((len(combinations), len(lots)), dtype=np.int64)
             of_all_lots[:, numbers] = combinations
             kinds.append(NodeKind(some, of_all_lots))
@@ -54,7 +56,9 @@ def group_equal_lines(table: np.ndarray) -> list[list[int]]:
     return list(groups.values())
 
 
-def _kinds_by_free_amounts(lots: Sequence[Lot], rows: Rows, pods: PodKinds, steps: Steps) -> Iterator[NodeKind]:
+def _kinds_by_free_amounts(
+    lots: Sequence[Lot], rows: Rows, pods: PodKinds, steps: Steps
+) -> Iterator[NodeKind]:
     """Sort nodes into kinds. Each of them can take a Pod of any of the lots."""
     steps.spend(10 * len(lots), cells=10 * len(rows))
     most = [min(len(lot.members), int(pods.room[lot.kind, rows].max())) for lot in lots]

@@ -200,9 +200,13 @@ def _has_rules_about_pods(shape: PodShape) -> bool:
     return bool(shape.host_ports) or any(True for _ in required_rules(shape))
 
 
-def _requests_and_free_amounts(shapes: Sequence[PodShape], usage: NodeUsage) -> tuple[AmountArray, AmountArray]:
+def _requests_and_free_amounts(
+    shapes: Sequence[PodShape], usage: NodeUsage
+) -> tuple[AmountArray, AmountArray]:
     vectors = [usage.request_vector(shape) for shape in shapes]
-    asked = [{usage.columns.column[PODS]: 1, **dict(each.columns), **dict(each.if_offered)} for each in vectors]
+    asked = [
+        {usage.columns.column[PODS]: 1, **dict(each.columns), **dict(each.if_offered)} for each in vectors
+    ]
     columns = sorted(set().union(*asked)) if usage.profile.checks_resources else []
     units = [gcd(*(each.get(column, 0) for each in asked)) for column in columns]
     requests = amount_array(

@@ -96,9 +96,9 @@ def test_stated_greedy_holds_no_spare_pod_back(siblings, bound):
 
 def test_minimum_is_made_of_the_members_with_the_highest_priority():
     gang = job("job", 1, 7, minimum=6, foreign=True)[0]
-    pods = [*members("job", [3, 3, 2, 2, 2, 2], **HIGH), pod("job-low", gpu=1, group="job")]
-    cluster = GpuCluster(*sevens(2), node("one", gpu=1)).submit([gang, *pods])
-    assert len(cluster.nodes_of("job")) == 7
+    low = [pod(f"low-{number}", gpu=2, cpu="1", group="job") for number in range(4)]
+    cluster = GpuCluster(*sevens(2)).submit([gang, *low, *members("job", [3, 3, 2, 2, 2, 2], **HIGH)])
+    assert all(cluster.node_of(f"job-{number}") for number in range(6))
 
 
 def test_each_replica_gets_a_rack_and_the_router_what_is_left():
@@ -115,9 +115,9 @@ def test_each_replica_gets_a_rack_and_the_router_what_is_left():
 
 
 def test_search_prefers_one_rack_if_the_gang_does():
-    cluster = GpuCluster(*sevens(1, "a", rack="a"), *sevens(2, "b", rack="b"), *sevens(1, "c", rack="c"))
-    cluster.submit(tight_gang(nodes=3, annotations={PREFERRED_RACK: "rack"}))
-    assert len({name[0] for name in cluster.nodes_of("job")}) == 2
+    cluster = GpuCluster(*sevens(1, "a", rack="a"), *sevens(8, "b", rack="b"))
+    cluster.submit(tight_gang(nodes=8, annotations={PREFERRED_RACK: "rack"}))
+    assert {name[0] for name in cluster.nodes_of("job")} == {"b"}
 
 
 def test_amounts_beyond_64_bits_are_searched_exactly():
