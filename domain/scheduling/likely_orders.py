@@ -45,7 +45,7 @@ def _member_ranking(ranks: list[tuple[bool, int, int]], pods: PodKinds) -> Calla
 
 
 def _sorted_tree(group: GroupToTry, rank: Callable[[Member], _Rank]) -> GroupToTry:
-    """Sort the children by their first Pods, and the members that make up the minimum. Spare ones stay last."""
+    """Sort the children by their first Pods, and the members of the minimum. Spare members stay last."""
     children = [_sorted_tree(child, rank) for child in group.children]
     children.sort(key=lambda child: min(map(rank, child.all_members()), default=()))
     needed = max(group.group.min_count - group.bound, 0)

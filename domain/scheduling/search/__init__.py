@@ -1,7 +1,7 @@
 """The exact search: finds a placement for a job's minimum if there is one, within a number of steps.
 
-The usual attempt gives each Pod the best node and never moves it, so it can miss a placement. The policy `gpu`
-then searches (`../tree_fit.py`), and `why` searches under both policies. Start with `exact.py`.
+The usual attempt gives each Pod the best node and never moves it, so it can miss a placement. The policy
+`gpu` then searches (`../tree_fit.py`), and `why` does under both policies. Start with `exact.py`.
 
 - `need.py`: what must fit.
 - `pod_kinds.py`: the Pods, sorted into kinds that the filters cannot tell apart.

@@ -1,9 +1,9 @@
 """The exact search for one need.
 
 It has two stages. The first chooses groups and domains, and packs the Pods onto kinds of node. It knows all
-that one node can tell: resources, selectors, taints, host ports, and anti-affinity on one node. For most jobs,
-that is all there is. Otherwise the second stage runs the real filters on the result, and if they refuse it,
-tries the same groups and domains Pod by Pod.
+that one node can tell: resources, selectors, taints, host ports, and anti-affinity on one node. For most
+jobs, that is all there is. Otherwise the second stage runs the real filters on the result, and if they refuse
+it, tries the same groups and domains Pod by Pod.
 """
 
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ class Plan(NamedTuple):
 
 
 class ExactSearch:
-    """A search for the minimum of `need`. Its methods raise OutOfSteps, and leave the node usage as it was."""
+    """A search for the minimum of `need`. It can raise OutOfSteps, and leaves the node usage as it was."""
 
     def __init__(self, need: PlacementNeed, pods: PodKinds, steps: Steps) -> None:
         self._need, self._pods, self._steps = need, pods, steps

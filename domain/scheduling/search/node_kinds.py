@@ -65,7 +65,7 @@ def _kinds_by_free_amounts(
     # 1. List the combinations of all lots but the one with the most Pods on a node.
     last = most.index(max(most))
     counts, used = _combinations(lots, [*most[:last], 0, *most[last + 1 :]], pods.free[rows], pods, steps)
-    # 2. For each node and combination, count the Pods of the last lot that fit beside it. -1: it does not fit.
+    # 2. For each node and combination, count the last lot's Pods that fit beside it. -1: it does not fit.
     equal = group_equal_lines(pods.free[rows])
     free = pods.free[rows[[each[0] for each in equal]]]
     steps.spend(len(counts) * len(lots) // 20, cells=len(counts) * max(free.size, len(free)))

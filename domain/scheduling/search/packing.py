@@ -28,7 +28,7 @@ _WHOLE: Final = 2**24
 
 
 def pack(groups: Sequence[GroupInArea], pods: PodKinds, steps: Steps) -> Placement | None:
-    """Return nodes for the PodGroups' minimums such that each node can take its Pods; None if there are none."""
+    """Return nodes for the PodGroups' minimums such that each node can take its Pods, or else None."""
     steps.spend(sum(len(need.members) for need, _ in groups) // 10)
     demand = demand_of(groups, pods)
     kinds = node_kinds_for(demand.lots, pods, steps)
