@@ -184,7 +184,7 @@ def requested_moment(
     assert version is not None
     position = parse_resource_version(version)
     if exact:
-        return parse_moment(cluster, version)
+        return parse_moment(cluster, version)._replace(position=position)  # a watch can resume anywhere
     check_not_future(cluster, position, "resourceVersion")
     return None
 

@@ -18,6 +18,7 @@ from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.gaps import damage_notes
 from ganger.history.history import EntryPage, HistoryEntry
 from ganger.history.selection import parse_time_field
+from ganger.history.times.decisions import end_of_decision
 from ganger.history.times.present import clock_time
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
@@ -134,6 +135,8 @@ def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ex
     until = _parse_bound(cluster, "until", question.until)
     if until is not None and _is_in_future(cluster, until):
         until = None  # otherwise a wait would be counted until then
+    if until is not None and until.position is not None:
+        until = ExcerptBound(until.at, end_of_decision(cluster.log, until.position))
     return Excerpt(cluster, ref, since, until, question.uid).require_existing()
 
 

@@ -20,6 +20,7 @@ from ganger.domain.objects import Pod
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.jobs import top_owner_of
+from ganger.history.times.decisions import end_of_decision
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.interpreting.findings.headline import main_detail_of
@@ -107,7 +108,9 @@ class PastGangs:
     def examine(self, rejection: LoggedRejection) -> Examination:
         """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
         first = self._examine_once(self._cases, rejection, self._position_to_examine(rejection))
-        if rejection.attempt is not None or first.code not in codes_with(Trait.SEEMS_TO_FIT):
+        if rejection.attempt is not None:
+            return first._replace(position=rejection.position)
+        if first.code not in codes_with(Trait.SEEMS_TO_FIT):
             return first
         position = rejection.while_standing(self._log.position_at(rejection.time_of_reasons + _BURST_US))
         later = self._examine_once(self._later_cases, rejection, max(position, first.position))
@@ -126,9 +129,9 @@ class PastGangs:
         return rejection.gang if case is None else _job_of(case).subject
 
     def _position_to_examine(self, rejection: LoggedRejection) -> int:
-        """Return the rejection's position. If it was read in a list, the rest of the cluster must follow."""
+        """Return the end of the rejection. If it was read in a list, the rest of the cluster must follow."""
         if rejection.attempt is not None:
-            return rejection.position
+            return end_of_decision(self._log, rejection.position)
         if is_snapshot_without_history(self._cluster.state):
             return self._cluster.position
         if rejection.stage is not Stage.SCHEDULING:  # the object that reports it follows in the same batch

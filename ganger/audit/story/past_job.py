@@ -30,6 +30,7 @@ from ganger.history.lives import ObjectLife
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
+from ganger.history.times.decisions import start_of_decision
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
@@ -91,7 +92,7 @@ class PastCases:
 
 
 def as_its_attempt_saw_it(case: Case) -> Case:
-    """Return `case`, or if its last event is a rejection, the Case on the snapshot of that attempt.
+    """Return `case`, or if its last decision is a rejection, the Case on the snapshot of that attempt.
 
     They differ if other events were committed while the attempt was being decided.
     """
@@ -100,13 +101,16 @@ def as_its_attempt_saw_it(case: Case) -> Case:
     entity = None if case.unit is None else case.unit.entity
     if entity is None or not start <= entity.snapshot < position - 1:
         return case
-    event = cluster.event(position)
-    attempt = event.payload
+    first = start_of_decision(cluster.log, position)
+    if first is None or entity.snapshot == first - 1:
+        return case
+    attempt = cluster.event(first).payload
     if not isinstance(attempt, ev.GroupAttempted) or attempt.outcome != "unschedulable":
         return case
     if attempt.entity != entity.name:
         return case
-    at_once = [structs.replace(event, position=attempt.snapshot + 1)]
+    decision = map(cluster.event, range(first, position + 1))
+    at_once = [structs.replace(each, position=at) for at, each in enumerate(decision, attempt.snapshot + 1)]
     state = fold(cluster.state_at(attempt.snapshot), at_once)
     copy = ClusterCopy(cluster, at_once, state, SubjectIndex())
     return Case(copy, state, case.now, case.ref).with_foreign_pods_queued()

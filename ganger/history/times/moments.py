@@ -18,6 +18,7 @@ from ganger.domain.kube.times import (
     rfc3339_micro,
     strip_zero_micros,
 )
+from ganger.history.times.decisions import end_of_decision
 from ganger.history.times.present import clock_time
 from ganger.history.times.written_times import (
     AGE,
@@ -50,10 +51,12 @@ class Moment(NamedTuple):
 def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) -> Moment:
     """Resolve a log position, a time or an age. Raises ValueError if invalid, Expired for the future.
 
-    A time before the log begins raises Expired too, unless `may_precede` is set (for the start of a range).
+    A position inside a decision means its end, and a time before the log begins raises Expired too. Neither
+    holds with `may_precede`, which is for the start of a range.
     """
     if text.isascii() and text.isdecimal():
-        return Moment(int(text), _time_at_position(cluster, int(text)))
+        now = _time_at_position(cluster, int(text))
+        return Moment(int(text) if may_precede else end_of_decision(cluster.log, int(text)), now)
     now = _parse_age_or_time(cluster, text)
     if now > cluster.clock.now():
         raise Expired(f"{text} is in the future: it is {rfc3339(clock_time(cluster))} now")

@@ -10,7 +10,7 @@ from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding
 from ganger.interpreting.findings.repeats import with_repeats
 from ganger.interpreting.findings.shortage import NodeShortage
-from ganger.interpreting.findings.shortage_words import main_obstacle
+from ganger.interpreting.findings.shortage_words import describe_shortage, main_obstacle
 
 _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 
@@ -37,12 +37,14 @@ def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def main_detail_of(cause: Finding) -> Phrase:
-    """Return the fact that adds most to the summary. A lack of capacity often needs none."""
+    """Return the fact that adds most to the summary. For a preemption, that is what the job lacks."""
     if cause.endless is not None:
         return cause.endless.describe()
     if cause.shortage is None:
         return next(iter(cause.clauses), ())
-    return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()
+    if not isinstance(cause.shortage, NodeShortage):
+        return ()
+    return describe_shortage(cause.shortage) if cause.has(Trait.PREEMPTS) else main_obstacle(cause.shortage)
 
 
 def _rank(finding: Finding, findings: Sequence[Finding]) -> int:
