@@ -329,7 +329,7 @@ class _StopReader:
             demands=job.demands,
             is_complete=self._is_complete(created),
             has_one_pod=has_one_pod(self._job),
-            over=job.over,
+            over=job.reported.at if job.reported else None,
             find_preemptor=self._find_preemptor,
         )
         life = job.life([each for each in lives if each.phase], merged.stops)

@@ -20,6 +20,7 @@ from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.interpreting.workloads.jobs.ownership import OwnerChains
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.follower import PodFollower
 from ganger.interpreting.workloads.lives.pod_life import LifeStage
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
@@ -181,7 +182,7 @@ class JobIndex:
         """End the run of a service scaled to zero. Its Pods stay; its other objects move to a new run."""
         self._recompute_job_before_removal(job, at)
         following = self._new_job(job.subject, job.uid)
-        job.deleted = at
+        job.deleted = Ending(at, LifeState.UNKNOWN)
         following.labels = job.labels
         for subject, part in list(job.parts.items()):
             self._remove_member(subject, job, at)
@@ -193,7 +194,7 @@ class JobIndex:
             return
         self._recompute_job_before_removal(job, at)
         if job.parts[subject].is_top:
-            job.deleted = job.over or at
+            job.deleted = job.reported or Ending(at, LifeState.DELETED)
             job.infer_start_from_status()
         self._remove_member(subject, job, at)
 

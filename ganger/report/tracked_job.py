@@ -22,10 +22,11 @@ from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.lives.demand import (
     DatedDemand,
     demand_of,
-    reported_end,
+    reported_ending,
     reported_start,
     with_demand,
 )
+from ganger.interpreting.workloads.lives.ending import Ending
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.interpreting.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart
@@ -133,8 +134,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     awaited: tuple[str, ...] = ()
     has_begun: bool = False
     was_queued: bool = False
-    deleted: int | None = None
-    """Once its own object is deleted: when that object ended, or else when it was deleted."""
+    deleted: Ending | None = None
+    """Once its own object is deleted: how that object ended."""
     is_service: bool = False
     is_old_service: bool = False
     size: int = 0
@@ -165,9 +166,13 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         return None
 
     @property
+    def reported(self) -> Ending | None:
+        """Return how the job's own object ended or was deleted. Its Pods can outlast that."""
+        return self.deleted or reported_ending(self.parts.values())
+
+    @property
     def over(self) -> int | None:
-        """Return when the job's own object ended or was deleted. Its Pods can outlast that."""
-        return self.deleted or reported_end(self.parts.values())
+        return None if (reported := self.reported) is None else reported.at
 
     def whole_life(self, stops: Sequence[Stop] = (), *, ran: int | None = None) -> JobLife:
         """Return the job's life. Far from its stops, that may lack deleted Pods."""
@@ -177,7 +182,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             ONE_POD_IS_ENOUGH if self.is_old_service and is_first_start else self.demands,
             stops,
             created=self.life.created,
-            over=self.over,
+            reported=self.reported,
             ran=ran,
             started_by=self.life.started,
         )
@@ -346,9 +351,11 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         top = self.top
         if top is not None and (top.ended is not None or not top.is_group):
             return top.ended
-        if self.deleted or not self.parts or (self.life.bound is not None and not is_held):
-            return self.life.ended or self.changed
-        return reported_end(self.parts.values())
+        if self.demands[-1].awaits_pods and not self.deleted:
+            has_ended = self.life.ended or (self.all_pods and self.whole_life().ending)
+        else:
+            has_ended = self.deleted or not self.parts or (self.life.bound is not None and not is_held)
+        return (self.life.ended or self.changed) if has_ended else self.over
 
     def _update_gpu_demand(self, demand: DatedDemand, awaited_gpus: Gpus, *, had_nodes: bool) -> None:
         """Update the number of GPUs that the job is waiting for.

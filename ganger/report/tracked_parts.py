@@ -45,8 +45,12 @@ class TrackedParts:
         if isinstance(seen, ev.Added):
             is_plain = not group.foreign and _NAMES_JOB.search(seen.object) is None
             self.add_group(group, {"metadata": {}} if is_plain else msgspec.json.decode(seen.object))
-        elif (job := self._filing.job_of.get(group.subject)) is not None and seen.object is not UNSET:
-            self._update_group_from_manifest(job, group, msgspec.json.decode(seen.object), is_update=True)
+        elif (job := self._filing.job_of.get(group.subject)) is not None:
+            if seen.object is not UNSET:
+                self._update_group_from_manifest(job, group, msgspec.json.decode(seen.object), is_update=True)
+            if seen.deletion is not None:
+                job.parts[group.subject].is_deleted = True
+                self._filing.mark_job_changed(job, self._pods.seen.at)
 
     def add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
         state, filing, subject = self._state, self._filing, group.subject
@@ -73,6 +77,9 @@ class TrackedParts:
         self, job: TrackedJob, group: Group, manifest: Mapping[str, Any], *, is_update: bool
     ) -> None:
         state, part = self._state, job.parts[group.subject]
+        part.update_from_group(
+            group, has_owner=bool(part.maker.owners), is_observed=state.observed is not None
+        )
         if group.foreign:
             part.update_gpus_from_group_spec(self._gpus, manifest)
         self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=is_update)

@@ -12,53 +12,41 @@ from ganger.domain.kube.times import SECOND
 from ganger.history.lives import ObjectLife
 from ganger.interpreting.describing.stop_words import describe_stop_as_cause
 from ganger.interpreting.findings.finding import Finding
-from ganger.interpreting.workloads.lives.runs import Activity, length_of
+from ganger.interpreting.workloads.lives.ending import LifeState
+from ganger.interpreting.workloads.lives.runs import length_of
 
 CAUSE_THEN: Final = "Cause at the time"
 """Introduces the cause of a wait that is over, since a cause is worded in the present tense."""
 
-_FAILED: Final = "failed"
-_SUCCEEDED: Final = "succeeded"
+_WORDS: Final = {
+    LifeState.RUNNING: "is running",
+    LifeState.SUSPENDED: "is suspended",
+    LifeState.SUCCEEDED: "succeeded",
+    LifeState.DELETED: "was deleted",
+    LifeState.UNKNOWN: "is not running",
+}
 
 
 def describe_standing(past: PastJob, life: ObjectLife, audience: Audience) -> str:
     """Return the words that follow the job's name, such as `is waiting: CAUSE`."""
-    runs, steps = past.runs_and_steps_of(life, past.excerpt.position_before_start)
-    end = final_event(runs, life.deletion)
-    last_run = next((run for run in runs if run.first == end), None)
-    periods = past.job_life(life).periods
-    is_over = end is not None or life.deletion is not None or not periods
-    if not is_over and periods[-1].is_wait:
+    whole = past.job_life(life)
+    if whole.state is LifeState.WAITING:
         cause, is_stuck = past.present_cause()
         summary = None if cause is None else cause.summary
         return _with_cause("cannot start" if is_stuck else "is waiting", summary, audience)
-    activity = Activity.IDLE if is_over else periods[-1].activity
-    if activity is Activity.RUNS:
-        standing = "is running"
-    elif activity is Activity.SUSPENDED:
-        standing = "is suspended"
-    else:
-        standing = _describe_end(past, life, last_run)
-    if standing == _FAILED:
-        return _with_cause(standing, _cause_of_failure(past, life, last_run), audience)
-    waited = length_of((each for each in periods if each.is_wait), past.excerpt.end_time)
-    return ". ".join(filter(None, (standing, _describe_longest_wait(past, steps, waited, audience))))
+    runs, steps = past.runs_and_steps_of(life, past.excerpt.position_before_start)
+    if whole.state is LifeState.FAILED:
+        end = final_event(runs, life.deletion)
+        last_run = next((run for run in runs if run.first == end != life.deletion), None)
+        return _with_cause("failed", _cause_of_failure(past, life, last_run), audience)
+    waited = length_of((each for each in whole.periods if each.is_wait), past.excerpt.end_time)
+    return ". ".join(
+        filter(None, (_WORDS[whole.state], _describe_longest_wait(past, steps, waited, audience)))
+    )
 
 
 def _with_cause(words: str, cause: Phrase | None, audience: Audience) -> str:
     return f"{words}: {audience.render(cause)}" if cause else words
-
-
-def _describe_end(past: PastJob, life: ObjectLife, last_run: EventRun | None) -> str:
-    """A job reports its own end. That of a group or a Pod shows only in the phases of its Pods."""
-    if last_run is not None and last_run.first != life.deletion:
-        return _FAILED if last_run.is_blocking_event else _SUCCEEDED if last_run.is_success else "finished"
-    phases = {pod.phase for pod in past.followed(life).pods}
-    if phases == {"Succeeded"}:
-        return _SUCCEEDED
-    if life.deletion is not None:
-        return "was deleted"
-    return _FAILED if phases == {"Failed"} and past.excerpt.kind is not None else "is not running"
 
 
 def _cause_of_failure(past: PastJob, life: ObjectLife, last_run: EventRun | None) -> Phrase | None:

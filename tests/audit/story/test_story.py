@@ -77,6 +77,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
     world.apply(node("m", cpu="2"), wait=200)
     for name in "abc":
         world.delete(POD, name, wait=3)
+    world.delete(POD_GROUP, "g")
     assert world.texts() == [
         "It waited 3m30s, and ran for 3m20s",
         "created: gang, minCount 3; waited 30s. Cause at the time: no Pod names it as its group",
@@ -87,6 +88,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
         ),
         "3 Pods were bound to m, n",
         "3 Pods were deleted (over 6s)",
+        "deleted",
     ]
 
 

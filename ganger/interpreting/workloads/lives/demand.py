@@ -10,9 +10,11 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events import VerdictObserved
+from ganger.domain.objects import Group
 from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader, OperatorProgress
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.pod_life import SeenTime
 from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -34,7 +36,8 @@ class DatedDemand(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     `needs` is how many of the `wanted` Pods are enough to run. `is_held`: it is suspended or not admitted.
     `is_paused`: a user has done that, not a queue. `has_controller`: the job's own object was read.
-    `called_off`, `has_failed` and `edited` are those of its parts.
+    `has_object`: one of its parts exists, and is not being deleted. `called_off`, `has_failed`, `edited` and
+    `awaits_pods` are those of its parts.
     """
 
     since: int = 0
@@ -48,6 +51,8 @@ class DatedDemand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     called_off: int = 0
     has_failed: bool = False
     edited: int = 0
+    has_object: bool = False
+    awaits_pods: bool = False
 
     def wants_pod_gone(self, created: int) -> bool:
         return self.is_held or self.is_paused or self.is_scaled_to_zero or self.called_off > created
@@ -69,6 +74,7 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     service older than the log or scaled to zero, so its creation begins no wait. `ran`: a time by which it
     had started. `called_off`: when its deletion, its deadline or a command last ended it. `edited`: when the
     spec of a service last changed in more than its size. Both are 0 if that has never happened.
+    `awaits_pods`: it is a group for which no owner decides, so it waits for new Pods when it has lost all.
     """
 
     created: int
@@ -91,6 +97,22 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     has_failed: bool = False
     edited: int = 0
     generation: int = 0
+    has_succeeded: bool = False
+    is_deleted: bool = False
+    awaits_pods: bool = False
+
+    @property
+    def ending(self) -> Ending | None:
+        """Return the end that its status reports."""
+        if self.ended is None:
+            return None
+        if self.has_failed:
+            return Ending(self.ended, LifeState.FAILED)
+        return Ending(self.ended, LifeState.SUCCEEDED if self.has_succeeded else LifeState.UNKNOWN)
+
+    def update_from_group(self, group: Group, *, has_owner: bool, is_observed: bool) -> None:
+        """Only an observed cluster has controllers, which can take a group's Pods away for good."""
+        self.awaits_pods = not (is_observed and (has_owner or group.foreign))
 
     def set_gated(self, is_gated: bool, seen: SeenTime, reported_at: int | None = None) -> None:
         """Record whether this object blocks its job's admission, and the time when it stops doing so."""
@@ -129,6 +151,7 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
             status.condition_transition_time("Suspended", "False"),
         )
         self.has_failed = facts.failed is not None
+        self.has_succeeded = facts.succeeded is not None
         is_deleted = self.is_top and "deletionTimestamp" in manifest["metadata"]
         if is_deleted or _was_ended_on_purpose(facts):
             self.called_off = seen.at
@@ -177,7 +200,10 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
         self.queue = status.admission.cluster_queue or self.queue
         self.ended = None if finished is None else self.ended or seen.log_or_object_time(finished)
         self.set_gated(admitted is None or evicted is not None, seen, admitted)
-        if finished is not None and any(each.reason == "Succeeded" for each in status.conditions):
+        results = [each.reason for each in status.conditions if finished is not None]
+        self.has_succeeded = "Succeeded" in results
+        self.has_failed = "Failed" in results
+        if self.has_succeeded:
             self.ran = self.admitted
         evictions = sum(
             each.count for each in status.scheduling_stats.evictions if each.reason == "Preempted"
@@ -202,8 +228,11 @@ def demand_of(parts: Iterable[PartLife], since: int) -> DatedDemand:
     top = None
     wanted = needs = edited = called_off = 0
     minimums = []
-    is_queued = is_suspended = is_inactive = has_queue = False
+    is_queued = is_suspended = is_inactive = has_queue = has_object = awaits_pods = False
     for part in parts:
+        if not part.is_deleted:
+            has_object = True
+            awaits_pods |= part.awaits_pods
         if part.is_top and not part.is_group:
             top = part
         has_queue |= bool(part.local_queue)
@@ -237,6 +266,8 @@ def demand_of(parts: Iterable[PartLife], since: int) -> DatedDemand:
         called_off=called_off,
         has_failed=top is not None and top.has_failed,
         edited=edited,
+        has_object=has_object,
+        awaits_pods=awaits_pods,
     )
 
 
@@ -266,13 +297,13 @@ def reported_start(parts: Iterable[PartLife]) -> int | None:
     return next(times, None)
 
 
-def reported_end(parts: Iterable[PartLife]) -> int | None:
-    """Return when a job succeeded or failed by its status. Without its own object, its Workloads tell."""
+def reported_ending(parts: Iterable[PartLife]) -> Ending | None:
+    """Return how a job ended by its status. Without its own object, the last of its Workloads tells."""
     parts = list(parts)
     if top := next((part for part in parts if part.is_top), None):
-        return top.ended
-    ends = [part.ended for part in parts if part.is_group and part.ended is not None]
-    return max(ends) if ends and len(ends) == len(parts) else None
+        return top.ending
+    endings = [ending for part in parts if part.is_group and (ending := part.ending)]
+    return max(endings) if endings and len(endings) == len(parts) else None
 
 
 _MAX_PREEMPTIONS: Final = 10_000

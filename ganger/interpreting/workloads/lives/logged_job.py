@@ -23,10 +23,11 @@ from ganger.interpreting.workloads.lives.demand import (
     DatedDemand,
     PartLife,
     demand_of,
-    reported_end,
+    reported_ending,
     reported_start,
     with_demand,
 )
+from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.follower import seen_time_in
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.interpreting.workloads.lives.runs import JobLife, job_life
@@ -54,7 +55,8 @@ class LoggedJob:
         self._groups: dict[str, Group] = {}
         self._queued: dict[str, ev.ObjectObserved] = {}
         self._created = LATEST
-        self._deleted: int | None = None
+        self._is_observed = observed is not None
+        self._end_without_status: Ending | None = None
         for at, together in groupby(events, attrgetter("at")):
             self._seen = seen_time_in(observed, at)
             has_changed = False
@@ -66,7 +68,7 @@ class LoggedJob:
     def begin_with(self, declaring: "LoggedJob", since: int) -> None:
         """Put the wait of the job that declares this gang, from the time `since`, before the gang's life."""
         if self._created == LATEST:  # the gang was never created
-            self._deleted = declaring.over
+            self._end_without_status = declaring.reported
         if since < self._created:
             self.demands = (*declaring.demands, *self.demands)
             self._created = since
@@ -75,14 +77,14 @@ class LoggedJob:
         """Return the job's life. It has no periods if the events show neither a part nor a Pod."""
         created = min([self._created, *(pod.created for pod in pods)])
         if created == LATEST:
-            return JobLife((), None, None, stops)
+            return JobLife((), None, None, stops, self.reported)
         ran = reported_start(self._parts.values())
-        return job_life(pods, self.demands, stops, created=created, over=self.over, ran=ran)
+        return job_life(pods, self.demands, stops, created=created, reported=self.reported, ran=ran)
 
     @property
-    def over(self) -> int | None:
-        """Return when the job's own object ended or was deleted."""
-        return reported_end(self._parts.values()) or self._deleted
+    def reported(self) -> Ending | None:
+        """Return how the job's own object ended: by its status, or else by its deletion."""
+        return reported_ending(self._parts.values()) or self._end_without_status
 
     def _apply(self, event: ev.Event) -> bool:
         """Follow an event. Return whether it is about a part."""
@@ -117,16 +119,21 @@ class LoggedJob:
             self._created = min(self._created, part.created)
             if part.is_top:  # the events can include those of an earlier object with this name
                 self._created = min(each.created for each in self._parts.values())
-                self._deleted = None
+                self._end_without_status = None
         return self._parts[subject]
 
     def _read_group(self, change: ev.Added | ev.Updated) -> None:
         if change.object is not UNSET:
             group = read_group(change.object, ev.kind_of(change), arrival=0, created_us=0)
             self._groups[group.subject] = group
-            self._find_or_add_part(group.subject, change.object, is_group=True)
+            part = self._find_or_add_part(group.subject, change.object, is_group=True)
+            has_owner = bool(msgspec.json.decode(change.object)["metadata"].get("ownerReferences"))
+            part.update_from_group(group, has_owner=has_owner, is_observed=self._is_observed)
             if group.foreign:
                 self._read_queue_status(group.key)
+        subject = f"{ev.kind_of(change)}/{change.key}"
+        if isinstance(change, ev.Updated) and change.deletion is not None and subject in self._parts:
+            self._parts[subject].is_deleted = True
 
     def _read_queue_status(self, key: str) -> None:
         part = self._parts.get(f"{COMPOSITE}/{key}") or self._parts.get(f"{POD_GROUP}/{key}")
@@ -146,7 +153,7 @@ class LoggedJob:
 
     def _remove(self, subject: str) -> None:
         if subject == self._subject:
-            self._deleted = self._seen.at
+            self._end_without_status = Ending(self._seen.at, LifeState.DELETED)
         else:
             self._parts.pop(subject, None)
             self._groups.pop(subject, None)

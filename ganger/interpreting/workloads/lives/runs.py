@@ -8,6 +8,9 @@ Pod that went down in a stop counts only until that stop, however long it takes 
    need the Pods that it wants after scaling up, and the Pod of a further completion only needs a node.
    A service that loses some of its Pods without a stop, as in a rollout, goes on running.
 3. After that it waits again, unless a user has suspended it, or it is only being taken down.
+4. It ends as its status reports. Otherwise its Pods tell: it has succeeded if those that it needs have, and
+   none is left. It has failed if a Pod has, and the others have ended by themselves. Else it ends with the
+   deletion of its objects. A group that has lost all its Pods waits, unless an owner decides for it.
 """
 
 import enum
@@ -22,6 +25,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.findings.stops import SLOW_END_US, Stop
 from ganger.interpreting.workloads.lives.demand import DatedDemand
+from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 
@@ -89,19 +93,30 @@ class Run(NamedTuple):
 class JobLife(NamedTuple):
     """A job's periods, which follow each other without a gap.
 
-    `bound` is when the Pods that it needs first had nodes, and `started` when they first ran.
+    `bound` is when the Pods that it needs first had nodes, and `started` when they first ran. A job that
+    has an `ending` is idle from that time on.
     """
 
     periods: Sequence[SteadyPeriod]
     bound: int | None
     started: int | None
     stops: Sequence[Stop]
+    ending: Ending | None
+
+    @property
+    def state(self) -> LifeState:
+        if self.ending is not None:
+            return self.ending.state
+        if not self.periods:
+            return LifeState.UNKNOWN
+        if self.periods[-1].is_wait:
+            return LifeState.WAITING
+        return LifeState.RUNNING if self.periods[-1].activity is Activity.RUNS else LifeState.SUSPENDED
 
     @property
     def over(self) -> int | None:
         """Return since when the job wants no Pods any more; None if it does."""
-        is_over = self.periods and self.periods[-1].activity is Activity.IDLE
-        return self.periods[-1].since if is_over else None
+        return _idle_since(self.periods)
 
     @property
     def waits_since(self) -> int | None:
@@ -178,6 +193,11 @@ def length_of(periods: Iterable[SteadyPeriod], now: int = LATEST) -> int:
     return sum(max(min(each.until, now) - each.since, 0) for each in periods)
 
 
+def _idle_since(periods: Sequence[SteadyPeriod]) -> int | None:
+    idle = takewhile(lambda each: each.activity is Activity.IDLE, reversed(periods))
+    return min((each.since for each in idle), default=None)
+
+
 def _time_of(stop: Stop) -> int:
     return stop.at
 
@@ -198,13 +218,13 @@ def job_life(
     stops: Sequence[Stop] = (),
     *,
     created: int,
-    over: int | None = None,
+    reported: Ending | None = None,
     ran: int | None = None,
     started_by: int | None = None,
 ) -> JobLife:
     """Return the life of a job. The first of its `demands` holds from its creation on.
 
-    `over` is when its own object succeeded, failed or was deleted. `ran` is the start that its status
+    `reported` is how its own object succeeded, failed or was deleted. `ran` is the start that its status
     reports, which counts if too few of its Pods are known. `started_by` is a start that counts in any case.
     """
     if pods and pods[0].is_daemon:
@@ -212,13 +232,13 @@ def job_life(
     changes = _count_changes(pods, demands, stops, created)
     if started_by is not None:
         changes.setdefault(2 * max(started_by, created), [0] * len(_COUNTERS))
-    sweep = _Sweep(demands or (DatedDemand(),), stops, started_by)
+    sweep = _Sweep(pods, demands or (DatedDemand(),), stops, started_by)
     for moment in sorted(changes):
         sweep.add_period(moment // 2, changes[moment])
     if sweep.started is None and ran is not None:
         first = min((pod.started for pod in pods if pod.started is not None), default=ran)
-        return job_life(pods, demands, stops, created=created, over=over, started_by=first)
-    return JobLife(sweep.finish(over), sweep.bound, sweep.started, stops)
+        return job_life(pods, demands, stops, created=created, reported=reported, started_by=first)
+    return sweep.finish(reported)
 
 
 def _count_changes(
@@ -277,12 +297,27 @@ def _spans_between_pods(
         yield _SUCCEEDED, _end_of(member[-1], latest_ends), LATEST
 
 
+class _Success(NamedTuple):
+    """When the Pods that a job needs had succeeded, and none was left. `lost_spares`: others ended last."""
+
+    at: int
+    lost_spares: bool
+
+
 class _Sweep:
     """Decides what a job does at each moment, in the order of time."""
 
-    def __init__(self, demands: Sequence[DatedDemand], stops: Sequence[Stop], started_by: int | None) -> None:
+    def __init__(
+        self,
+        pods: Sequence[PodLife],
+        demands: Sequence[DatedDemand],
+        stops: Sequence[Stop],
+        started_by: int | None,
+    ) -> None:
         self.bound: int | None = None
         self.started: int | None = None
+        self._pods = pods
+        self._has_owned_pods = any(pod.owner for pod in pods)
         self._demands = demands
         self._stops = stops
         self._started_by = LATEST if started_by is None else started_by
@@ -291,6 +326,9 @@ class _Sweep:
         self._most_done = 0
         """The most Pods that have run or succeeded at once."""
         self._periods: list[SteadyPeriod] = []
+        self._emptied = 0
+        """When its last active Pod ended."""
+        self._success: _Success | None = None
 
     def add_period(self, at: int, changes: Sequence[int]) -> None:
         self._counts = [count + change for count, change in zip(self._counts, changes, strict=True)]
@@ -300,12 +338,15 @@ class _Sweep:
         if self.started is None:
             self._note_first_steps(at, self._needed_pods(demand))
         needed = self._needed_pods(demand)
+        self._note_success(at, changes, demand, needed)
         has_nodes = bound + succeeded >= needed and not self._lacks_node_for_next_completion(demand)
         if running and has_nodes and running + succeeded >= needed:
             activity = Activity.RUNS
         elif running and demand.is_service and self._is_rollout(at):
             self._most_done = running + succeeded
             activity = Activity.RUNS
+        elif self._success is not None and 0 < active < needed:
+            activity = Activity.IDLE
         else:
             activity = self._activity_between_runs(demand, has_nodes=has_nodes)
         if demand.is_paused or demand.is_scaled_to_zero:
@@ -322,6 +363,19 @@ class _Sweep:
             self._first_size = needed
         if self.bound is None and (bound + succeeded >= needed or self.started is not None):
             self.bound = at
+
+    def _note_success(self, at: int, changes: Sequence[int], demand: DatedDemand, needed: int) -> None:
+        """A further Pod takes a success back only if an owner has made it, as for a further completion."""
+        active, _, _, succeeded, *_ = self._counts
+        if active and (self._has_owned_pods or demand.has_controller or not demand.needs):
+            self._success = None
+        if active or not changes[_ACTIVE]:
+            return
+        self._emptied = at
+        lost_spares = changes[_SUCCEEDED] <= 0
+        is_enough = succeeded >= needed and (demand.has_minimum or not lost_spares)
+        if self._success is None and is_enough and not demand.is_service:
+            self._success = _Success(at, lost_spares)
 
     def _lacks_node_for_next_completion(self, demand: DatedDemand) -> bool:
         active, bound, _, succeeded, *_ = self._counts
@@ -367,28 +421,67 @@ class _Sweep:
             return Activity.LACKS_NODES
         return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
 
-    def finish(self, over: int | None) -> list[SteadyPeriod]:
+    def finish(self, reported: Ending | None) -> JobLife:
+        ending = self._ending(reported)
+        periods = self._periods if ending is None else self._periods_until(ending.at)
+        if ending is not None and (idle_since := _idle_since(periods)) is not None:
+            ending = ending._replace(at=idle_since)
+        return JobLife(periods, self.bound, self.started, self._stops, ending)
+
+    def _ending(self, reported: Ending | None) -> Ending | None:
+        """Return how the job ended, and a time by which it had. The first rule that applies decides."""
+        if reported is not None and reported.is_result:
+            return reported
+        last = self._periods[-1]
+        demand = self._demands[-1]
+        ending = reported
+        if ending is None and self._has_ended_with_its_pods():
+            was_deleted = any(pod.was_deleted for pod in self._pods) or demand.needs > 0
+            is_gone = was_deleted and not demand.has_object
+            ending = Ending(last.since, LifeState.DELETED if is_gone else LifeState.UNKNOWN)
+        if ending is None and last.activity is Activity.IDLE and not demand.is_scaled_to_zero:
+            ending = Ending(last.since, LifeState.UNKNOWN)
+        return self._failure_of_pods(ending) or self._success_of_pods(ending) or ending
+
+    def _has_ended_with_its_pods(self) -> bool:
+        """Whether the job has no Pods, and no object that would make or await further Pods."""
+        demand = self._demands[-1]
+        if self._counts[_ACTIVE] or demand.has_controller or demand.is_held or demand.awaits_pods:
+            return False
+        return self.bound is not None or not demand.needs or not demand.has_object
+
+    def _failure_of_pods(self, ending: Ending | None) -> Ending | None:
+        """A controller or a queue may try again, so then only a status reports a failure."""
+        demand = self._demands[-1]
+        if self._counts[_ACTIVE] or demand.has_controller or demand.is_held:
+            return None
+        since = -1 if self._success is None else self._success.at
+        last_pods = [member[-1] for member in members_of(self._pods) if member[-1].created > since]
+        if not any(pod.phase == "Failed" and not pod.was_deleted for pod in last_pods):
+            return None
+        last = max(last_pods, key=lambda pod: pod.ended or 0)
+        if last.was_deleted or (ending is not None and ending.at < self._emptied):
+            return None
+        return Ending(self._emptied, LifeState.FAILED)
+
+    def _success_of_pods(self, ending: Ending | None) -> Ending | None:
+        """A job has not succeeded if its own deletion has ended its last Pods."""
+        success = self._success
+        if success is None or ending is None or ending.at < success.at:
+            return None
+        was_taken_down = ending.state is LifeState.DELETED and ending.at - success.at <= SLOW_END_US
+        return None if success.lost_spares and was_taken_down else Ending(ending.at, LifeState.SUCCEEDED)
+
+    def _periods_until(self, over: int) -> list[SteadyPeriod]:
         """Return the periods. A job that ends soon after it has lost Pods has not waited for new Pods."""
-        periods = self._periods
-        if over is None and self._has_ended_with_its_pods():
-            over = periods[-1].since
-        if over is None:
-            return periods
-        over = max(over, self.started or periods[0].since)
-        periods = [each for each in periods if each.since <= over]
+        over = max(over, self.started or self._periods[0].since)
+        periods = [each for each in self._periods if each.since <= over]
         periods[-1].until = over
         last = list(takewhile(_is_taken_down, reversed(periods)))
         if length_of(each for each in last if each.is_wait) <= SLOW_END_US:
             for period in (each for each in last if each.activity is Activity.LACKS_PODS):
                 period.activity = Activity.IDLE
         return [*periods, SteadyPeriod(over, LATEST, Activity.IDLE, 0, is_partial=False)]
-
-    def _has_ended_with_its_pods(self) -> bool:
-        """Whether the job has no Pods, and no object that would make or await further Pods."""
-        demand = self._demands[-1]
-        if self._counts[_ACTIVE] or demand.has_controller or demand.is_held:
-            return False
-        return self.bound is not None or not demand.needs
 
 
 def _is_taken_down(period: SteadyPeriod) -> bool:
