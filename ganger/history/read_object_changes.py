@@ -257,7 +257,6 @@ class ObservedChange(NamedTuple):
     preemptors: tuple[Ref, ...] = ()
     is_noise: bool = False
     pod_problems: frozenset[PodProblem] = frozenset()
-    wants_no_pods: bool = False
 
 
 class ObservedChangeDescriber:
@@ -361,7 +360,6 @@ class ObservedChangeDescriber:
             ", ".join(steps),
             bool(facts.suspended or facts.failed),
             turn=_lifecycle_change_between(before, facts),
-            wants_no_pods=not _wanted_pod_count(facts),
         )
 
     def _format_ref(self, ref: Ref) -> str:

@@ -12,16 +12,13 @@ from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from typing import Final, NamedTuple
 
-from msgspec import UNSET
-
 from ganger.domain import events as ev
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.objects import TERMINAL_PHASES
-from ganger.domain.state.stored_manifests import read_group
 from ganger.history.history import pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
@@ -63,6 +60,9 @@ _VERBS: Final = {
 }
 """By the end of the name of an event's type."""
 
+_GROUP_UPDATES: Final = (ev.PodGroupUpdated, ev.CompositePodGroupUpdated)
+_MINIMUM_FIELDS: Final = ("minCount", "minGroupCount")
+
 
 class PodChange(NamedTuple):
     """The key of a Pod, and the stage that an event has brought it to."""
@@ -86,7 +86,7 @@ class EventRun:
     `settled` is the position of the run's last event within its first batch. `found` has a scheduling
     attempt's findings. `change` describes what happened to a read-only object. `objects` has each payload's
     subject, and how many objects have had that name so far. `spared` has the Pods whose eviction was
-    cancelled. `new_minimum` is set if the events set or change the PodGroup's minCount. `is_of_others`
+    cancelled. `is_held_back` marks the deletion of groups that did not go at once. `is_of_others`
     marks a change elsewhere in the subject's tree, which matters only if it changes the cause of a wait.
     `ends_nominations` marks Pods that lost their nominated nodes without an attempt of their own.
     """
@@ -100,7 +100,7 @@ class EventRun:
     is_of_subject: bool
     is_of_others: bool = False
     ends_nominations: bool = False
-    new_minimum: int | None = None
+    is_held_back: bool = False
     payloads: list[ev.Payload] = field(default_factory=list)
     objects: list[tuple[str, int]] = field(default_factory=list)
     spared: set[tuple[str, int]] = field(default_factory=set)
@@ -197,8 +197,11 @@ class EventRun:
                 return first.outcome == "scheduled"
             case ev.PodNominated():
                 return not self.ends_nominations
-            case ev.Advised() | ev.PodAssumed() | ev.Updated():
-                return self.new_minimum is None
+            case ev.Advised() | ev.PodAssumed():
+                return True
+            case ev.Updated():
+                changes_minimum = any(each.path[-1] in _MINIMUM_FIELDS for each in self.changed_fields)
+                return not (changes_minimum or self.is_held_back)
             case _ if self._pod_problems == {PodProblem.FAILED}:
                 return True  # without a reason, it repeats the Pod's phase
             case _:
@@ -222,23 +225,26 @@ class EventRun:
 
     @cached_property
     def similarity_key(self) -> Hashable:
-        """Return a key shared by runs that differ only in numbers and names, but not groups."""
+        """Return a key shared by runs that say the same, apart from the Pods and the figures of a refusal."""
         first = self.payloads[0]
         if self.is_of_others:
             return self.first.type
-        if self.lifecycle_change is not None and self.lifecycle_change is not LifecycleChange.ENDED:
+        if self.change is not None and not self.change.said:
+            return self.first.type, self.change.text
+        if self.lifecycle_change is not None:
             return self.first.type, self.lifecycle_change, self.refusal_reason
+        if isinstance(first, ev.Updated):
+            return self.first.type, self.objects[0], self.is_held_back, repr(self.changed_fields)
+        if isinstance(first, ev.PodUpdated):
+            return self.first.type, self.is_of_subject, pod_phase_in(self._pod_updates[-1])
         if self.change is None and not self.is_blocking_event:
-            return (
-                self.first.type,
-                self.is_of_subject,
-                isinstance(first, ev.PodUpdated) and pod_phase_in(self._pod_updates[-1]),
-            )
+            _, result = _source_and_result_keys(first, self.found, None)
+            return self.first.type, self.is_of_subject, result
         if self.found is not None:
             return self.first.type, attempt_likeness(self.found)
         if self.change is None:
             return self.first.type, general_words(summarize_event(first, ""))
-        return self.first.type, general_words(self.change.text), self.change.wants_no_pods
+        return self.first.type, general_words(self.change.text)
 
     @property
     def _pod_updates(self) -> list[ev.PodUpdated]:
@@ -254,6 +260,8 @@ class EventRun:
             return self._describe_cancelled_eviction(self._nodes_or_cause_clause() if is_seen else "")
         if not is_seen:
             return self._describe_count()
+        if self.is_held_back:
+            return self._describe_held_deletion(subject)
         if self.change is not None:
             return self.change.text + self._other_pods_clause()
         if isinstance(first, ev.GroupAttempted):
@@ -266,6 +274,13 @@ class EventRun:
         if len(self.payloads) == 1 or not (self.is_described_by_count or isinstance(first, ev.BindingFailed)):
             return summarize_event(first, subject) + self._other_pods_clause()
         return self._describe_pod_phase_counts() or self._describe_count() + self._nodes_or_cause_clause()
+
+    def _describe_held_deletion(self, subject: str) -> str:
+        if (count := len(set(self.objects))) > 1:
+            return f"{count} groups are being deleted, once their Pods are gone"
+        group = Ref.parse(self.objects[0][0])
+        name = "" if group.subject == subject else f"{group.kind} {group.name} "
+        return f"{name}is being deleted, once its Pods are gone"
 
     def _describe_cancelled_eviction(self, by: str) -> str:
         count, what = len(self.spared), "release" if self._is_release else "preemption"
@@ -409,7 +424,7 @@ def group_into_runs(
             in_row.clear()
         else:
             in_row[source] = result, run
-    return _mark_min_count_changes(runs)
+    return _mark_held_deletions(runs)
 
 
 def _is_written_with_verdict(stored: StoredEvent, run: EventRun) -> bool:
@@ -427,14 +442,12 @@ def _track_cancelled_eviction(run: EventRun, evicted_in: dict[tuple[str, int], E
         evicted_in.pop(pod).spared.add(pod)
 
 
-def _mark_min_count_changes(runs: list[EventRun]) -> list[EventRun]:
-    minimum = None
-    for run in (each for each in runs if each.is_of_subject):
-        for each in run.payloads:
-            if isinstance(each, ev.PodGroupAdded | ev.PodGroupUpdated) and each.object is not UNSET:
-                before, minimum = minimum, read_group(each.object, arrival=0, created_us=0).min_count
-                is_new = isinstance(each, ev.PodGroupAdded) or before not in (None, minimum)
-                run.new_minimum = minimum if is_new else run.new_minimum
+def _mark_held_deletions(runs: list[EventRun]) -> list[EventRun]:
+    deletions = (run for run in runs if isinstance(run.payloads[0], ev.Deleted))
+    gone_at = {each: run.first.at for run in deletions for each in run.objects}
+    for run in runs:
+        if isinstance(first := run.payloads[0], _GROUP_UPDATES) and first.deletion is not None:
+            run.is_held_back = any(gone_at.get(each, LATEST) > run.last.at + PAUSE_US for each in run.objects)
     return runs
 
 
@@ -464,7 +477,11 @@ def _source_and_result_keys(
             return ("attempt", payload.entity), (payload.entity, payload.outcome, messages)
         case ev.Advised():
             return ("advice", payload.entity), (payload.outcome, payload.agreement, describe_advice(payload))
-        case ev.NodesHeld() | ev.PreemptionPaused() | ev.HoldPaused():
+        case ev.NodesHeld():
+            return None, (payload.entity, frozenset(each.node for each in payload.room))
+        case ev.Updated():
+            return None, payload.deletion is None
+        case ev.PreemptionPaused() | ev.HoldPaused():
             return None, payload.entity
         case ev.PodUpdated():
             return None, pod_phase_in(payload) in TERMINAL_PHASES

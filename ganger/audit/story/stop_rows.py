@@ -60,7 +60,7 @@ def stop_lines(
 
     A preemptor that the `row` already names is left out. Many stops are only counted.
     """
-    named = row.change.preemptors if row.change else ()
+    named = [each for each in row.preemptors if audience.sees(each.subject)]
     shown = stops if len(stops) <= _MAX_LINES else stops[: _MAX_LINES - 1]
     for number, stop in shown:
         when = "" if abs(stop.at - row_time) <= PAUSE_US else f", at {rfc3339(stop.at)}"
