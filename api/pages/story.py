@@ -7,6 +7,7 @@ from fastapi import Request
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import make_visibility_predicate
+from ganger.audit.story.reading import rows_of_story
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt, ExcerptBound
@@ -40,6 +41,7 @@ async def render_story_part(
         texts = " ".join(item.text for item in story.items)
         return {
             "story": story,
+            "rows": list(rows_of_story(story)),
             "opening": story.opening_lines(job, page.names.title(job.subject)),
             "after": after,
             "named": [each for each, _ in seen if Ref.parse(each).key in texts],

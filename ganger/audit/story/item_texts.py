@@ -1,7 +1,7 @@
 """Puts a step of a story into words: what happened, how long it took, and what ended it."""
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.audit.story.credit import Placement, needed_freers, placement_at, spare_room
 from ganger.audit.story.event_runs import EventRun
-from ganger.audit.story.items import StoryItem
+from ganger.audit.story.items import LineKind, StoryItem, StoryLine
 from ganger.audit.story.past_job import MAX_MOMENTS, LaterCause, PastJob, first_blocking_finding
 from ganger.audit.story.standing import CAUSE_THEN
 from ganger.audit.story.steps import (
@@ -63,7 +63,7 @@ _TOGETHER_US: Final = 10 * SECOND
 class _ItemText(NamedTuple):
     """What an item says. `findings` is None for a step that has no cause to explain."""
 
-    lines: list[str]
+    lines: list[StoryLine]
     findings: list[Finding] | None
     details: str = ""
 
@@ -94,7 +94,7 @@ class _ItemWriter:
     def describe_events(self) -> _ItemText:
         """Describe a step that is no wait, and the waits without a rejection that follow it."""
         repetition = _repetition_clause(self._shown, self._runs, len(self._rounds))
-        lines = [self._words + repetition, *self._stop_lines()]
+        lines = [StoryLine(LineKind.EVENT, self._words + repetition), *self._stop_lines()]
         findings = self._past.findings_of_step(self._step) if self._needs_cause() else None
         unrefused = [wait for each in self._rounds for wait in each.unrefused]
         if not unrefused:
@@ -113,13 +113,14 @@ class _ItemWriter:
         on_rivals(rivals)
         told = settled.facts if settled else ()
         later = [] if late is None else _later_cause_lines(late, told, self._audience)
-        facts = [*later, *self._wait_facts(cause, rivals), *self._endless_job_lines(cause, settled)]
+        endless = _lines(LineKind.DETAIL, self._endless_job_lines(cause, settled))
+        facts = [*later, *self._wait_facts(cause, rivals), *endless]
         named_jobs = [self._audience.render(each) for each in rivals.clauses_naming_jobs()]
         lines = [*self._opening_lines(settled), *self._stop_lines(), *self._blame_lines(), *facts]
         return _ItemText(lines, findings, details=_join_clauses(self._words, named_jobs))
 
     def build_item(self, text: _ItemText) -> StoryItem:
-        first_line, *further_lines = text.lines
+        first_line, *further_lines = lines = [line.text for line in text.lines]
         findings = tuple(render_finding(each, self._audience) for each in text.findings or ())
         return StoryItem(
             position=self._step.first_event.position,
@@ -127,7 +128,8 @@ class _ItemWriter:
             type=self._shown.first.type,
             count=sum(len(run.payloads) for run in self._runs),
             text=_join_clauses(first_line, further_lines),
-            lines=tuple(text.lines) if further_lines else UNSET,
+            lines=tuple(lines) if further_lines else UNSET,
+            kinds=tuple(line.kind for line in text.lines),
             uid=self._life.uid,
             message=self._message_about_nodes(),
             details=text.details or UNSET,
@@ -159,23 +161,23 @@ class _ItemWriter:
     def _at_least(self) -> str:
         return "at least " if self._past.may_have_begun_earlier(self._step) else ""
 
-    def _opening_lines(self, cause: Finding | None) -> Iterator[str]:
+    def _opening_lines(self, cause: Finding | None) -> Iterator[StoryLine]:
         """Yield the length and the cause of a wait, and then another program's words if they are short."""
         waited = self._describe_length(self._at_least)
         summary = self._audience.render(cause.summary) if cause else ""
         is_over = bool(summary) and self._rounds[-1].end is not None
-        yield _wait_with_cause(waited, summary or self._words, is_over=is_over)
+        yield StoryLine(LineKind.WAIT, _wait_with_cause(waited, summary or self._words, is_over=is_over))
         if summary and not self._step.attempt_count and len(self._words) <= _LONGEST_QUOTE:
-            yield self._words
+            yield StoryLine(LineKind.QUOTE, self._words)
 
-    def _wait_facts(self, cause: Finding | None, rivals: Rivals) -> Iterator[str]:
+    def _wait_facts(self, cause: Finding | None, rivals: Rivals) -> Iterator[StoryLine]:
         attempts = sum(self._past.failed_attempts_in(wait, self._life) for wait in self._rounds)
         if attempts:
-            yield self._at_least + count_noun(attempts, "rejection")
-        yield from map(self._audience.render, rivals.summary_clauses())
+            yield StoryLine(LineKind.REJECTIONS, self._at_least + count_noun(attempts, "rejection"))
+        yield from _lines(LineKind.BLOCKERS, map(self._audience.render, rivals.summary_clauses()))
         is_notable = attempts or self._describe_length("")
         if self._step.end is not None and not self._step.repeats and is_notable:
-            yield self._describe_end(self._step.end, cause, rivals)
+            yield StoryLine(LineKind.END, self._describe_end(self._step.end, cause, rivals))
 
     def _endless_job_lines(self, cause: Finding | None, settled: Finding | None) -> Iterator[str]:
         """Name the endless jobs that are in the way at the end of a story, if the wait lasts until then."""
@@ -248,20 +250,25 @@ class _ItemWriter:
             return f"waited {len(waits)} times until {rfc3339(ends[-1])}, {format_two_units(length)} in total"
         return _waited_clause(length, has_ended=self._step.end is not None, at_least=at_least)
 
-    def _stop_lines(self) -> Iterator[str]:
+    def _stop_lines(self) -> list[StoryLine]:
         stops = self._past.stops_of_step(self._step, self._life)
-        return stop_lines(stops, self._shown, self._time, self._audience)
+        return _lines(LineKind.STOP, stop_lines(stops, self._shown, self._time, self._audience))
 
-    def _blame_lines(self) -> Iterator[str]:
+    def _blame_lines(self) -> Iterator[StoryLine]:
         blame = self._past.blame_of_step(self._step, self._life)
         for line in change_lines(render_changes(blame, self._audience)):
-            yield "changed " + line.describe(lambda time: f"at {truncate_to_seconds(time)}")
+            words = line.describe(lambda time: f"at {truncate_to_seconds(time)}")
+            yield StoryLine(LineKind.CHANGE, f"changed {words}")
         if blame.limits:
-            yield describe_search_limits(blame.limits)
+            yield StoryLine(LineKind.NOTE, describe_search_limits(blame.limits))
 
     def _message_about_nodes(self) -> str | UnsetType:
         attempt = self._shown.found
         return attempt.shapes[0].message if attempt and attempt.shapes else UNSET
+
+
+def _lines(kind: LineKind, texts: Iterable[str]) -> list[StoryLine]:
+    return [StoryLine(kind, text) for text in texts]
 
 
 def _reports_stopped_pod(run: EventRun, stops: JobStops) -> bool:
@@ -307,7 +314,7 @@ def _settled_findings(wait: UnrefusedWait, past: PastJob) -> list[Finding]:
 
 def _describe_waits_without_refusal(
     waits: list[UnrefusedWait], findings: list[Finding], past: PastJob, audience: Audience
-) -> Iterator[str]:
+) -> Iterator[StoryLine]:
     """Describe waits in which nothing rejected the job, once for each cause. `findings` are the item's."""
 
     def duration_us(wait: UnrefusedWait) -> int:
@@ -327,14 +334,15 @@ def _describe_waits_without_refusal(
         length = sum(duration_us(each.wait) for each in alike)
         waited = _waited_clause(length, has_ended=wait.end is not None)
         summary = audience.render(settled.summary) if settled else ""
-        yield _wait_with_cause(waited or "not started", summary, is_over=bool(waited and wait.end))
+        words = _wait_with_cause(waited or "not started", summary, is_over=bool(waited and wait.end))
+        yield StoryLine(LineKind.WAIT, words)
         if later is None:
             continue
         first = first_blocking_finding(findings)
         told = [settled, first] if wait is main else [settled]
         if any(_is_news(later.cause, each, audience, is_present=wait.end is None) for each in told):
             yield from _later_cause_lines(later, _facts_shown_with(settled, first), audience)
-        yield from _end_of_unrefused_wait(wait, later.cause, past, audience)
+        yield from _lines(LineKind.END, _end_of_unrefused_wait(wait, later.cause, past, audience))
 
 
 def _is_news(cause: Finding, told: Finding | None, audience: Audience, *, is_present: bool) -> bool:
@@ -364,10 +372,10 @@ def _facts_shown_with(settled: Finding | None, of_item: Finding | None) -> tuple
     return of_item.facts if of_item and of_item.summary == settled.summary else (settled.summary,)
 
 
-def _later_cause_lines(later: LaterCause, told: Sequence[Phrase], audience: Audience) -> list[str]:
+def _later_cause_lines(later: LaterCause, told: Sequence[Phrase], audience: Audience) -> list[StoryLine]:
     """Return a line for each fact that was not `told`. The first line has the time."""
     lines = [audience.render(fact) for fact in later.cause.facts if fact not in told]
-    return [_dated_line(later.at, lines[0]), *lines[1:]] if lines else []
+    return _lines(LineKind.DETAIL, [_dated_line(later.at, lines[0]), *lines[1:]] if lines else [])
 
 
 def _dated_line(at: int, words: str) -> str:

@@ -1,5 +1,8 @@
 """The items of a story, as answers have them."""
 
+import enum
+from typing import NamedTuple
+
 import msgspec
 from msgspec import UNSET, UnsetType
 
@@ -9,7 +12,45 @@ from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.shown import ShownFinding
 
 
-class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
+class LineKind(enum.StrEnum):
+    """What a line of a story is about."""
+
+    EVENT = "event"
+    """What happened to the job, its groups or its Pods."""
+    STOP = "stop"
+    """A stop of the job."""
+    WAIT = "wait"
+    """The length and the cause of a wait of the job."""
+    SPARE_WAIT = "spareWait"
+    """The same for Pods that the job can run without."""
+    QUOTE = "quote"
+    """What a scheduler or another program said about the wait."""
+    DETAIL = "detail"
+    """A further fact of the cause."""
+    REJECTIONS = "rejections"
+    """How often it was rejected in the wait."""
+    CHANGE = "change"
+    """A change of the cluster that caused the wait."""
+    VICTIMS = "victims"
+    """The jobs that it preempted."""
+    BLOCKERS = "blockers"
+    """The jobs that were in its way, or overtook it."""
+    END = "end"
+    """What ended the wait."""
+    NOTE = "note"
+    """What the log or a search lacks."""
+
+    @property
+    def is_wait(self) -> bool:
+        return self in (LineKind.WAIT, LineKind.SPARE_WAIT)
+
+
+class StoryLine(NamedTuple):
+    kind: LineKind
+    text: str
+
+
+class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """One or more events that say the same."""
 
     position: int
@@ -24,6 +65,10 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
     """What happened, in words."""
     lines: tuple[str, ...] | UnsetType = UNSET
     """The facts of `text`, one by one. Left out if it has only one."""
+    kinds: tuple[LineKind, ...] = (LineKind.EVENT,)
+    """The kind of each of its `lines`, or of `text` if it has only one."""
+    brief_wait: str | UnsetType = UNSET
+    """Its last `wait` line, without what the story's `summary` says. Left out if they share nothing."""
     uid: str | None = None
     """The uid of the object in whose life this happened. A name that is used again has another uid."""
     message: str | UnsetType = UNSET
@@ -36,6 +81,10 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def facts(self) -> tuple[str, ...]:
         return self.lines or (self.text,)
+
+    @property
+    def typed_lines(self) -> list[StoryLine]:
+        return list(map(StoryLine, self.kinds, self.facts))
 
 
 class StoryPage(msgspec.Struct, frozen=True, kw_only=True):

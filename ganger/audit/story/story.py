@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import UNSET
 
 from ganger.audit.story.item_texts import build_story_item
-from ganger.audit.story.items import StoryItem, StoryPage
+from ganger.audit.story.items import LineKind, StoryItem, StoryPage
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.standing import describe_standing
 from ganger.audit.story.steps import StoryStep, final_event
@@ -95,7 +95,12 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
     for alike in filter(None, (gaps[:-1], gaps[-1:])):
         gap, more = alike[0], f" ({count_noun(len(alike) - 1, 'more gap')})" if alike[1:] else ""
         yield StoryItem(
-            position=gap.position, time=gap.at, type=gap.type, count=len(alike), text=gap.summary + more
+            position=gap.position,
+            time=gap.at,
+            type=gap.type,
+            count=len(alike),
+            text=gap.summary + more,
+            kinds=(LineKind.NOTE,),
         )
 
 
