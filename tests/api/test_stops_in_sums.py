@@ -72,7 +72,9 @@ def test_story_and_report_agree(preempted):
     story = story_of(preempted)
     assert "It waited 30m " in story.summary
     assert "has run twice, for at least 45m in total" in story.summary
-    assert any("stop 1: it was preempted by Pod hot after 40m" in item.facts for item in story.items)
+    (row,) = (item for item in story.items if item.type == "PodEvicted")
+    assert "by Pod/default/hot" in row.facts[0]
+    assert row.facts[1] == "that was stop 1 after 40m"
     report = build_report(build_projection(preempted.served.cluster), by="job")
     assert report.total.stops_by_cause == {"preemptedByScheduler": 1}
     assert "waited 30m in total to run again" in render_report(report, "job").plain
