@@ -4,7 +4,7 @@ A command can contain any text, and a long message may have been cut. So a comma
 can follow it, or else with the message. Masking twice changes nothing, so a dump and its cluster give the
 same log.
 
-Sources: Kubernetes, pkg/kubelet/lifecycle/handlers.go, cri-client and mount-utils; Go, os/exec and net/url.
+Sources: Kubernetes, pkg/kubelet/lifecycle/handlers.go, cri-client and mount-utils; Go, os/exec and net/http.
 """
 
 import re
@@ -12,7 +12,7 @@ from typing import Final
 
 from ganger.domain.kube.url_masking import HIDDEN, mask_secrets
 
-_SIGNS: Final = ("://", "=", "command", "exec", "hook")
+_SIGNS: Final = ("://", "=", "command", "exec", "hook", "redirects", "spec.template")
 """Each form below has one of these. Most messages have none, and are not searched."""
 
 _COMMANDS: Final = tuple(
@@ -20,6 +20,8 @@ _COMMANDS: Final = tuple(
     for before, after in (
         (r"lifecycle hook \(\[", r"\]\) for Container "),
         (r"lifecycle hook \((?!\[)[^?\s]*\?", r"\) for Container "),  # the query of an HTTP hook
+        (r'Get "(?!\w+://)[^"?\s]*\?', r'": stopped after \d+ redirects'),  # the target of a redirect
+        (r"spec\.template: Invalid value: [\w.]*\{", r"\}: field is immutable"),  # a whole Pod template
         (r"(?:^|[:=] )command '", "' (?:exited|failed|not found)"),
         ("executable file `", "` not found"),
         (r'(?:^|[:=] )command (?:timed out: )?\\*"', r'(?<!\\)\\*" (?:timed out|exited|failed|not found)'),
@@ -37,7 +39,7 @@ _IMAGE_TRANSPORT: Final = "docker://"
 """CRI-O writes this before an image, whose tag and digest look like a password."""
 
 _SECRET_OPTION: Final = re.compile(
-    r"(?<![\w./-])([\w-]*(?:password|passwd|secret|token|(?:api|access|account)[_-]?key)=)"
+    r"(?<![\w./-])([\w-]*(?:password|passwd|\bpass|secret|token|(?:api|access|account)[_-]?key)=)"
     r'(?:\\*"[^"]*"|[^\s,"\\]+)',
     re.IGNORECASE,
 )

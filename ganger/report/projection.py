@@ -134,7 +134,8 @@ def build_projection(
     gaps = [each.gap for each in gaps_between(log, begin if since is None else since, end - SECOND)]
     if lost_pods := any(map(has_lost_pods, gaps)):
         notes.append(
-            "GPU-hours are estimates: a Pod that vanished in a gap counts until the end of that gap."
+            "GPU-hours are estimates: a Pod that vanished in a gap counts until the end of that gap, or until"
+            " its deletionTimestamp if that is known."
         )
     return Projection(
         *(begin, end, jobs, capacity, tuple(notes)),

@@ -4,6 +4,7 @@ The objects are redacted first and reduced afterwards, so the search never relie
 the result will lack.
 """
 
+import dataclasses
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -63,7 +64,8 @@ def open_redacted(
         redacted.append_observed([redactor.redact_payload(payload) for payload in payloads])
         pseudonym = Ref.parse(redactor.redact_subject(f"{job.kind}/{job.key}"))
         answer = answer_of_dump(dump_of(redacted, redacted.state, now), pseudonym)
-        if answer != wanted:
+        # The name of a resource can have a pseudonym in it: that of a DeviceClass or a StorageClass.
+        if dataclasses.replace(answer, resource=wanted.resource) != wanted:
             raise CannotRedact(
                 f'the answer for {job.kind} {job.key} is "{wanted}", but without names and messages it is'
                 f' "{answer}": leave out --redact, and edit the result before you share it'

@@ -69,6 +69,16 @@ def test_a_redacted_list_has_the_cause_and_no_name(ganger, name):
     assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *asked)
 
 
+def test_a_gang_that_lacks_devices_is_reproduced_with_the_pseudonym_of_their_class(ganger):
+    for name in ("cluster", "train"):
+        ganger("apply", "-f", str(REPO / f"examples/claims/{name}.yaml"))
+        ganger("run", "--until-settled", "--virtual-time")
+    result = ganger("reproduce", "pg/train", "--redact", "--deadline", "0")
+    assert result.code == 0, result.err
+    assert not re.search(r"train|node-a|[nN]ame: gpu", result.out)
+    assert reproduced_cause(ganger, result) == cause_of(ganger, "why", "pg/train")
+
+
 def test_ctrl_c_prints_the_smallest_list_so_far(ganger, monkeypatch):
     def interrupt(bar, done, total=None, *, title=None):
         if title and done == 3:

@@ -34,6 +34,19 @@ FORMS = [
         'Readiness probe failed: Get "http://[fd00::1]:80/h?k=***": connection refused',
     ),
     (r'desc = "Get \"https://s3/x?sig=hunter2\": EOF"', r'desc = "Get \"https://s3/x?sig=***\": EOF"'),
+    (
+        'Readiness probe failed: Get "/login?hunter2": stopped after 10 redirects',
+        'Readiness probe failed: Get "/login?...": stopped after 10 redirects',
+    ),
+    (
+        'spec.template: Invalid value: core.PodTemplateSpec{Args:[]string{"hunter2"}}: field is immutable',
+        "spec.template: Invalid value: core.PodTemplateSpec{...}: field is immutable",
+    ),
+    (
+        'spec.template: Invalid value: {"Spec":{"Containers":[{"Env":[{"Value":"hunter2',
+        "spec.template: Invalid value: {...",
+    ),
+    ("arguments: -o user=a,pass=hunter2,ro //h/x", "arguments: -o user=a,pass=***,ro //h/x"),
     ("cannot reach https://bob:hunter2@s3/x: EOF", "cannot reach https://bob:***@s3/x: EOF"),
     ("cannot reach redis://:a/b@hunter2@db", "cannot reach redis://:***@db"),
     ("cannot clone 'https://hunter2@git/x'", "cannot clone 'https://***@git/x'"),
@@ -66,6 +79,8 @@ def test_a_message_loses_its_secret_and_keeps_its_cause(message, masked):
         "cannot reach http://10.0.0.1:80: EOF",
         "exceeded quota: q, requested: secrets=1,example.com/token=1, used: secrets=2",
         'secret "token" not found',
+        "arguments: -o bypass=1",
+        'spec.template: Invalid value: "object": the queue is missing',
     ],
 )
 def test_a_message_without_a_secret_stays(message):
