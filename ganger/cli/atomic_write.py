@@ -17,7 +17,7 @@ from typing import Final
 
 import click
 
-from ganger.cli.file_kinds import FileKind
+from ganger.cli.file_kinds import FileKind, name_kind_of
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import warn
 from ganger.questions.settings import STDIO_PATH, Settings
@@ -110,7 +110,7 @@ def _succeed_old_file(
         reason = None if is_empty else reason_to_keep(new)
         _copy_permissions(old.stat(), new)
     else:
-        reason = f"is not {kind.name}"
+        reason = f"is {name_kind_of(old)}"
     if reason is not None:
         warn(f"the old {old} {reason}, so it is kept as {_keep_old_file(old)}")
 

@@ -45,8 +45,8 @@ def _has_near_beginning(mark: bytes, file: Path) -> bool:
 
 
 BACKUP: Final = FileKind("a backup", True, is_backup)
-LOG: Final = FileKind("an unredacted log", True, _is_unredacted_log)
-REDACTED_LOG: Final = FileKind("an exported log", False, is_exported_log)
+LOG: Final = FileKind("an exported log", True, _is_unredacted_log)
+REDACTED_LOG: Final = FileKind("a redacted log", False, is_exported_log)
 DUMP: Final = FileKind("a dump of ganger", True, _is_dump)
 PSEUDONYMS: Final = FileKind("a file of pseudonyms", True, partial(_has_near_beginning, b'"codes"'))
 CHART: Final = FileKind(
@@ -55,3 +55,9 @@ CHART: Final = FileKind(
 TEST_REPORT: Final = FileKind(
     "a report of `ganger test`", False, partial(_has_near_beginning, b'<testsuite name="ganger" ')
 )
+
+
+def name_kind_of(file: Path) -> str:
+    """Return what an existing file is, with its article."""
+    kinds = (BACKUP, LOG, REDACTED_LOG, DUMP, PSEUDONYMS, CHART, TEST_REPORT)
+    return next((each.name for each in kinds if each.includes(file)), "a file of another kind")

@@ -105,7 +105,7 @@ def test_backup_keeps_an_exported_log_but_no_earlier_backup(
     ganger: Ganger, memory_cluster: MemoryCluster
 ) -> None:
     Path("incident").write_bytes(INCIDENT)
-    assert "kept as incident~" in ganger("db", "backup", "incident").err
+    assert "is an exported log, so it is kept as incident~" in ganger("db", "backup", "incident").err
     assert ganger("db", "backup", "incident").code == 0
     assert kept_files() == {"incident~": INCIDENT}
 
