@@ -54,7 +54,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         raise click.UsageError("-n is for a running cluster, not for a file or a store")
     if observed is None:
         _require_stored_cluster(settings)
-    from ganger.api.auth.address_token import TOKEN_PARAMETER
+    from ganger.api.auth.address_token import TOKEN_PARAMETER, single_use_token_of
     from ganger.api.listening import listener_url
     from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
     from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
@@ -94,13 +94,14 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
                     ending.wait()
                     return
                 time.sleep(0.05)
-        url = f"{listener_url(endpoint.listener)}/ui"
+        url = browser_url = f"{listener_url(endpoint.listener)}/ui"
         if endpoint.address_token is not None:
+            browser_url += f"?{TOKEN_PARAMETER}={single_use_token_of(endpoint.address_token)}"
             url += f"?{TOKEN_PARAMETER}={endpoint.address_token}"
         print(url, flush=True)
         if not no_browser:
             # Some browsers return only at their end.
-            Thread(target=_open_browser, args=(url,), daemon=True).start()
+            Thread(target=_open_browser, args=(browser_url,), daemon=True).start()
         serve_until_shutdown(ending, run)
 
 

@@ -184,3 +184,18 @@ def test_ui_prints_an_address_with_a_token_where_the_system_cannot_tell(tmp_path
                 assert client.get(NODES).is_success
         finally:
             process.terminate()
+
+
+@pytest.mark.slow
+def test_the_token_on_the_command_line_of_the_browser_works_only_once(tmp_path):
+    code = "import platform, ganger.cli.main as cli; platform.release = lambda: 'microsoft'; cli.main()"
+    options = {"cwd": tmp_path, "env": {"BROWSER": "/bin/echo %s"}, "stdout": subprocess.PIPE, "text": True}
+    with Forked(["-c", code, "ui", "-f", SAVED], **options) as process:
+        try:
+            printed, for_browser = (process.stdout.readline().strip() for _ in range(2))
+            assert httpx2.URL(printed).params["token"] not in for_browser
+            for url, status in ((for_browser, 200), (for_browser, 403), (printed, 200), (printed, 200)):
+                reply = httpx2.get(url, follow_redirects=True, trust_env=False, timeout=TIMEOUT_S)
+                assert reply.status_code == status
+        finally:
+            process.kill()
