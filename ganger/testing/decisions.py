@@ -23,9 +23,19 @@ from ganger.testing.lines import events_of, initial_state_of
 
 
 def find_replay_difference(source: ReplaySource) -> Difference | None:
-    """Return the first decision that differs in a replay. Raises CorruptLog if the hash chain is broken."""
-    divergence = replay(source).divergence
-    return None if divergence is None else _divergence_to_difference(divergence)
+    """Return the first decision that differs in a replay.
+
+    Raises CorruptLog if the hash chain is broken, and AssertionError if every decision was skipped.
+    """
+    result = replay(source)
+    if result.divergence is not None:
+        return _divergence_to_difference(result.divergence)
+    if not result.same:
+        raise AssertionError(
+            "None of the decisions in the log could be repeated: they were made by later or unknown rules,"
+            " or depend on events before the log begins."
+        )
+    return None
 
 
 def _divergence_to_difference(divergence: Divergence) -> Difference:

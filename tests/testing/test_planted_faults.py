@@ -1,6 +1,7 @@
 """The checks of `ganger.testing` find planted faults. A failure names the place, and a command shows it."""
 
 import os
+import re
 import subprocess
 import sys
 from contextlib import closing
@@ -343,6 +344,15 @@ def test_ganger_replay_shows_a_decision_that_differs():
     assert "position 11" in output_of(failure)
     assert "came out differently" in output_of(failure)
     assert failure_of(assert_replays, str(failure.log)).log == failure.log
+
+
+@pytest.mark.parametrize("check", [assert_replays, assert_decides_alike])
+def test_a_check_that_could_repeat_no_decision_fails(check):
+    lines = lines_of(MemoryCluster(node("n"), pod("a")).decide())
+    of_later_rules = [re.sub(rb", rules \d+", b", rules 9999", each) for each in lines]
+    assert of_later_rules != lines
+    with pytest.raises(AssertionError, match="None of the decisions"):
+        check(Lines(of_later_rules))
 
 
 def test_determinism_check_accepts_pruned_log_and_saves_its_start_on_failure(
