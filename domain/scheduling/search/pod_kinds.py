@@ -212,7 +212,7 @@ def _requests_and_free_amounts(
     requests = amount_array(
         [[each.get(column, 0) // unit for column, unit in zip(columns, units, strict=True)] for each in asked]
     )
-    free: AmountArray = np.zeros_like(usage.used, shape=(len(usage), len(columns)))
+    free: AmountArray = np.zeros_like(usage.used[columns].T)
     for index, (column, unit) in enumerate(zip(columns, units, strict=True)):
         free[:, index] = np.maximum(usage.free(column), 0) // unit
         if any(column in dict(each.if_offered) for each in vectors):  # devices serve it on the other nodes
