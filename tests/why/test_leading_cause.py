@@ -76,6 +76,41 @@ def test_leading_cause_is_one_whose_removal_starts_the_job(nodes, data):
     assert leading(nodes, size) in (enough or TRAITS)
 
 
+def stuck_code(nodes, size, load=(), restart="Never"):
+    """The code of the gang if it is stuck, while the nodes with the numbers in `load` have further Pods."""
+    busy = (pod(f"load-{each}", gpu=8, node=f"n{each}", restartPolicy=restart) for each in load)
+    told = answer([*cluster(*nodes), *busy, *job(size)], "PodGroup/default/train")
+    assert told.outlook == "stuck"
+    return told.findings[0].code
+
+
+@pytest.mark.parametrize(
+    ("nodes", "size", "code"),
+    [
+        pytest.param(["", "cordons", "cordons"], 3, "cordons", id="the rest of its pool is cordoned"),
+        pytest.param(["", "taints", "cordons"], 2, "cordons", id="a cordon passes sooner than a taint"),
+        pytest.param(["", "taints", "taints", "cordons"], 3, "taints", id="one uncordon is not enough"),
+        pytest.param(["", "cordons", "affinity"], 3, "resources", id="its pool is too small"),
+        pytest.param(["small", "affinity", "affinity"], 2, "affinity", id="its pool has no GPUs"),
+    ],
+)
+@pytest.mark.parametrize("restart", ["Never", "Always"])
+def test_code_of_a_job_that_exceeds_empty_nodes_is_the_same_under_any_load(nodes, size, code, restart):
+    large = [number for number, traits in enumerate(nodes) if traits != "small"]
+    loads = [(), large, *([each] for each in large)]
+    assert {stuck_code(nodes, size, load, restart) for load in loads} == {f"scheduling.{code}"}
+
+
+@pytest.mark.parametrize("load", [(), [0], [1], [0, 1]])
+def test_code_of_a_job_whose_port_a_service_has_does_not_depend_on_jobs_that_end(load):
+    service, (gang, *members) = pod("service", node="n0"), job(2)
+    for each in (service, *members):
+        each["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
+    busy = (pod(f"load-{each}", gpu=8, node=f"n{each}", restartPolicy="Never") for each in load)
+    told = answer([*cluster("", ""), service, *busy, gang, *members], "PodGroup/default/train")
+    assert (told.outlook, told.findings[0].code) == ("stuck", "scheduling.ports")
+
+
 def test_taint_is_leading_cause_if_free_gpus_are_on_tainted_nodes():
     told = answer(report("taint"), "Job/team-bi/tune")
     assert codes(told)[0] == ("scheduling.taints", "blocks")

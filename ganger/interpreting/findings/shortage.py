@@ -1,7 +1,7 @@
 """A shortage: the figures of a job that lacks room. `shortage_words.py` puts them into words."""
 
 import enum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -27,6 +27,26 @@ class Unit(enum.StrEnum):
     PODS = "pods"
     AMOUNT = "amount"
     """The base units of a resource: millicores, bytes or devices."""
+
+
+class Obstacle(enum.StrEnum):
+    """What keeps Pods from having room even on empty nodes."""
+
+    AFFINITY = "affinity"
+    CORDONS = "cordons"
+    PORTS = "ports"
+    RESOURCE_CLAIMS = "resourceClaims"
+    RESOURCES = "resources"
+    TAINTS = "taints"
+    TOPOLOGY = "topology"
+    VOLUMES = "volumes"
+
+    @property
+    def code(self) -> str:
+        return f"scheduling.{self}"
+
+
+OBSTACLE_CODES: Final = frozenset(each.code for each in Obstacle)
 
 
 class GangPart(NamedTuple):
@@ -108,6 +128,8 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     """If no topology domain suits all rows, the domains that have a usable node for this row."""
     lacks_pod_slots: bool = False
     """Whether a selected node would have room for more of the Pods if its kubelet allowed more Pods."""
+    obstacle: Obstacle | None = None
+    """Set only in a row about empty nodes."""
     holders: tuple[Holder, ...] = ()
     has_endless_jobs: bool = False
     """Whether Pods stay at best that a reader takes for running jobs: see `EndlessJobs`."""
@@ -192,6 +214,13 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     def never(self) -> bool:
         """Whether no end of other jobs can help. Running members pin a group only until they end."""
         return self.horizon is Horizon.IF_EMPTY and not any(each.is_pinned for each in self.topology)
+
+    @property
+    def obstacle(self) -> Obstacle | None:
+        """What keeps the job from starting whatever the other jobs do; None if empty nodes have room."""
+        row = self.rows[0]
+        is_about_domains = self.topology and row.obstacle is not None and not row.unmet_labels
+        return Obstacle.TOPOLOGY if is_about_domains else row.obstacle
 
     def with_endless_jobs(self) -> "NodeShortage":
         """Return a copy whose words do not claim that all running jobs have ended."""

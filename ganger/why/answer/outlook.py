@@ -12,7 +12,7 @@ from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Outlook, Stage
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.findings.repeats import with_repeats
-from ganger.interpreting.findings.shortage import Horizon, NodeShortage
+from ganger.interpreting.findings.shortage import OBSTACLE_CODES, Horizon, NodeShortage
 from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.answer.turn import IS_WAITING, with_turn
 from ganger.why.case.case import Case
@@ -115,6 +115,8 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         lasting = lasting.with_shortage(_with_services_apart(case, prospect.remains.shortage))
     elif prospect.remains.shortage is not None:
         lasting = lasting.with_shortage(_lasting_shortage(case, findings, prospect.remains.shortage))
+        if {lasting.code, prospect.remains.code} <= OBSTACLE_CODES:
+            lasting = replace(lasting, code=prospect.remains.code)
     elif lasting.code == Code.QUEUE_TOPOLOGY and lasting.shortage is not None:
         lasting = _with_lasting_domain(case, findings, lasting)
     elif counterpart is None or _has_other_facts_later(counterpart, prospect.remains):
@@ -127,7 +129,12 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         is_other_cause = finding.code in prospect.lasting_codes and finding.code != lasting.code
         return finding.is_contention and finding.is_blocking and not is_other_cause
 
-    others = (replace(each, is_detail=passes(each)) for each in findings if each is not counterpart)
+    def as_other(finding: Finding) -> Finding:
+        old_code = counterpart and counterpart.code
+        causes = (lasting.code if code == old_code else code for code in finding.results_from)
+        return replace(finding, is_detail=passes(finding), results_from=tuple(causes))
+
+    others = (as_other(each) for each in findings if each is not counterpart)
     return [replace(lasting, status=Effect.BLOCKS, ends_with=(), repeats=()), *others]
 
 

@@ -13,7 +13,8 @@ from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.interpreting.describing.figures import CauseKind, VerdictKind
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.findings.finding import Effect, Finding, Fix, Refusal, Remedy
+from ganger.interpreting.findings.shortage import OBSTACLE_CODES, NodeShortage
 from ganger.interpreting.workloads.jobs.reader import ExclusivePlacement
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -127,6 +128,7 @@ class PodsDoNotFitCheck(Check):
             is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,
         )
         finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
+        finding = _with_code_of_obstacle(finding)
         if finding.summary != summary and finding.shortage is None and unit.group is None:
             finding = _with_affected_pods_clause(case, number, finding)
         if code == Code.SCHEDULING_MEMBERS and len({pod.spec.scheduler for pod in unit.pods}) > 1:
@@ -134,6 +136,15 @@ class PodsDoNotFitCheck(Check):
         if finding.is_contention:
             finding = replace(finding, remedies=(*_fractional_gpu_remedies(unit), *finding.remedies))
         yield _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding
+
+
+def _with_code_of_obstacle(finding: Finding) -> Finding:
+    """If even empty nodes lack room, the reasons of the attempt do not count: they vary with the load."""
+    if finding.code in OBSTACLE_CODES and finding.refusal is Refusal.BY_NODES:
+        shortage = finding.shortage
+        if isinstance(shortage, NodeShortage) and shortage.obstacle is not None:
+            return replace(finding, code=shortage.obstacle.code)
+    return finding
 
 
 def _describe_awaited_preemption(unit: SchedulingUnit, victims: Collection[str]) -> Phrase:

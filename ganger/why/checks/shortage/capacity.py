@@ -22,6 +22,7 @@ from ganger.interpreting.findings.shortage import Horizon, NodesWithTrait
 from ganger.interpreting.findings.shortage_resources import is_unlisted
 from ganger.why.checks.shortage.unlisted import UnlistedResources
 
+CORDONED: Final = NodeTrait("is", "cordoned")
 _UNLIMITED: Final = 1_000_000
 _RowsByRequests: TypeAlias = dict[tuple[tuple[str, Amount], ...], list[int]]
 """The row of each Pod's node, by the Pod's requests."""
@@ -196,7 +197,7 @@ def _node_access(columns: NodeColumns, shape: PodShape, disabled: tuple[str, ...
     for row in np.flatnonzero(selected & ~allowed).tolist():
         # A taint says more than a cordon, which often only follows from it.
         traits = (plugin.describe_blocking_trait(columns.facts[row], shape) for plugin in reversed(plugins))
-        trait = next(filter(None, traits), NodeTrait("is", "cordoned"))
+        trait = next(filter(None, traits), CORDONED)
         if trait.verb == "has":
             trait = trait._replace(rest=f"{trait.rest}, which it does not tolerate")
         if trait not in closed_by:

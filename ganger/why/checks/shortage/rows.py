@@ -17,10 +17,17 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
 from ganger.domain.nodes.plugins.node_affinity import describe_missing_labels
 from ganger.domain.objects import Pod
-from ganger.interpreting.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
+from ganger.interpreting.findings.shortage import (
+    GangPart,
+    Horizon,
+    NodesWithTrait,
+    Obstacle,
+    ShortageRow,
+    Unit,
+)
 from ganger.interpreting.findings.shortage_resources import amount_with_name, is_devices, is_host_port
 from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements
-from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
+from ganger.why.checks.shortage.capacity import CORDONED, NodeCapacity, requests_of
 from ganger.why.checks.shortage.needs import Need
 
 _LONGEST_SELECTOR: Final = 60
@@ -71,7 +78,37 @@ class RowMaker:
             largest_after_daemons=int(capacity.after_daemons(resources[0])[self._selected].max(initial=0)),
             unmet_labels=self._unmet_labels(),
             lacks_pod_slots=self._lacks_pod_slots(),
+            obstacle=self._obstacle(resources[0]) if self._horizon is Horizon.IF_EMPTY else None,
         )
+
+    def _obstacle(self, resource: str) -> Obstacle:
+        """Return the obstacle whose removal alone gives the Pods room on empty nodes, a passing one first.
+
+        If there is none, it is what leaves them no node at all, or else the scarcest `resource`.
+        """
+        cordoned = self._closed & self._access.closed_by.get(CORDONED, False)
+        closed = {Obstacle.CORDONS: cordoned, Obstacle.TAINTS: self._closed & ~cordoned}
+        lacking = self._need.number - self._need.room(self._capacity, self._horizon, self._nodes)
+        for obstacle, nodes in closed.items():
+            if nodes.any() and self._room_if_allowed(nodes) >= lacking:
+                return obstacle
+        if not self._usable.any() and self._closed.any():
+            return Obstacle.CORDONS if cordoned.any() else Obstacle.TAINTS
+        if self._need.disk_user is not None:
+            return Obstacle.VOLUMES
+        selected, large = self._access.selected, self._is_large_enough
+        if not selected.any() or (large.any() and not (large & selected).any()):
+            return Obstacle.AFFINITY
+        if is_host_port(resource):
+            return Obstacle.PORTS
+        return Obstacle.RESOURCE_CLAIMS if is_devices(resource) else Obstacle.RESOURCES
+
+    def _room_if_allowed(self, nodes: Mask) -> int:
+        """Return the room that `nodes` would add, in the unit of the need."""
+        if summed := self._need.summed:
+            return sum(self._capacity.free(summed, self._horizon)[nodes].tolist())
+        free = (self._capacity.free(name, self._horizon) // each for name, each in self._requests.items())
+        return int(np.minimum.reduce(list(free))[nodes].sum())
 
     def unusable_nodes(self) -> tuple[NodesWithTrait, ...]:
         return (*self._closed_nodes(), *self._small_nodes())
