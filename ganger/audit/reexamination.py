@@ -31,6 +31,8 @@ from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.lasting_changes import namespace_concerned_by
+from ganger.history.logged_rejections import LoggedRejection
+from ganger.interpreting.describing.rejection_reasons import attempt_likeness, general_words
 from ganger.interpreting.findings.changes import Change, Operation
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import Case
@@ -105,11 +107,15 @@ class WaitTurns:
 
     def has_turn(self, after: int, until: int) -> bool:
         """Whether an examination at the position `after` is out of date at `until`."""
-        edits = self._edits
-        edited_at, needs = edits[bisect(edits, until, key=itemgetter(0)) - 1]
-        if edited_at > after:
-            return True
-        return any(map(needs.is_concerned_by, self._changes.between(after, until, self._namespace)))
+        return self._edit_at(until)[0] > after or any(self.changes_between(after, until))
+
+    def changes_between(self, after: int, before: int) -> Iterator[Change]:
+        """Yield the changes of the cluster that concern the job, in order. Both positions are exclusive."""
+        changes = self._changes.between(after, before, self._namespace)
+        return (each for each in changes if self._edit_at(each.position)[1].is_concerned_by(each))
+
+    def _edit_at(self, position: int) -> tuple[int, JobNeeds]:
+        return self._edits[bisect(self._edits, position, key=itemgetter(0)) - 1]
 
     @cached_property
     def _edits(self) -> list[tuple[int, JobNeeds]]:
@@ -174,6 +180,14 @@ class _JobShape:
         self._specs[kind, key] = spec
         self._needs = replace(self._needs, rules=(*self._needs.rules, bytes(manifest)))
         return True
+
+
+def reasons_of(rejection: LoggedRejection) -> Hashable:
+    """Return a key that is equal for rejections which differ only in figures and names."""
+    attempt = rejection.attempt
+    return rejection.reasons, general_words(rejection.message) if attempt is None else attempt_likeness(
+        attempt
+    )
 
 
 class RefusalSign(NamedTuple):

@@ -2,6 +2,7 @@
 
 from bisect import bisect
 from collections.abc import Iterator
+from heapq import merge
 from operator import attrgetter
 from typing import Final
 
@@ -23,12 +24,10 @@ class ChangeRanges:
         self._blocks: dict[tuple[range, str | None], list[Change]] = {}
 
     def between(self, after: int, before: int, namespace: str) -> Iterator[Change]:
-        """Yield the changes of cluster-wide objects and of a namespace. Both positions are exclusive."""
-        for block in self._blocks_with(range(after + 1, before)):
-            for scope in (None, namespace):
-                changes = self._read(block, scope)
-                first = bisect(changes, after, key=_POSITION)
-                yield from changes[first : bisect(changes, before - 1, key=_POSITION)]
+        """Yield the changes of cluster-wide objects and of a namespace, in order, without both ends."""
+        for block in reversed(list(self._blocks_with(range(after + 1, before)))):
+            scopes = (self._read(block, scope) for scope in (None, namespace))
+            yield from merge(*(_between(each, after, before) for each in scopes), key=_POSITION)
 
     def _blocks_with(self, positions: range) -> Iterator[range]:
         stop = self._last + 1
@@ -45,3 +44,7 @@ class ChangeRanges:
             versions = RecentVersions(self._cluster.log, state, state.at, lambda: None, positions=block)
             self._blocks[block, namespace] = sorted(read_single_changes(versions, namespace), key=_POSITION)
         return self._blocks[block, namespace]
+
+
+def _between(changes: list[Change], after: int, before: int) -> list[Change]:
+    return changes[bisect(changes, after, key=_POSITION) : bisect(changes, before - 1, key=_POSITION)]

@@ -30,7 +30,11 @@ def find_preemptor(cluster: Cluster, state: State, names: Sequence[str], positio
     subject = next(_subjects_named(cluster, state, names, position), None)
     if subject is None:
         return None
-    return _job_of(cluster, subject, position) or _job_of(cluster, subject, state.position) or subject
+    return (
+        logged_job_of(cluster, subject, position)
+        or logged_job_of(cluster, subject, state.position)
+        or subject
+    )
 
 
 def nominated_preemptor(cluster: Cluster, stop: Stop, until: int) -> str | None:
@@ -41,7 +45,7 @@ def nominated_preemptor(cluster: Cluster, stop: Stop, until: int) -> str | None:
         if stored.type == ev.PodNominated.__name__ and abs(stored.at - stop.at) <= LOG_DELAY_US:
             nomination = EVENT_READER.decode_event(stored.type, stored.line).payload
             if isinstance(nomination, ev.PodNominated) and nomination.node == stop.node:
-                jobs.add(_job_of(cluster, f"Pod/{nomination.pod}", stored.position))
+                jobs.add(logged_job_of(cluster, f"Pod/{nomination.pod}", stored.position))
     return jobs.pop() if len(jobs) == 1 else None
 
 
@@ -84,7 +88,7 @@ def _subjects_by_uid(state: State) -> dict[str, str]:
     return read | {record.uid: record.subject for record in records}
 
 
-def _job_of(cluster: Cluster, subject: str, until: int) -> str | None:
+def logged_job_of(cluster: Cluster, subject: str, until: int) -> str | None:
     """Return the job that made an object or its Pods, else its gang or itself; None if the log lacks it."""
     for stored in cluster.log.history(subject, until=until, newest_first=True):
         if not stored.type.endswith(("Added", "ObjectObserved")):

@@ -10,9 +10,9 @@ pruned log, a wait is examined at its first remaining rejection.
 from collections.abc import Hashable
 from typing import Final, NamedTuple
 
+from ganger.audit.periods.examination import as_its_attempt_saw_it, key_of_cause
 from ganger.audit.rejection_items import RejectionCause
-from ganger.audit.story.past_job import PastCases, as_its_attempt_saw_it
-from ganger.audit.story.steps import key_of_cause
+from ganger.audit.story.past_job import PastCases
 from ganger.domain import events as ev
 from ganger.domain.kube.phrase import Audience, Phrase, Ref
 from ganger.domain.kube.times import SECOND

@@ -6,6 +6,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.audit.periods.items import Life
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.describing.shown_stop import ShownStop
@@ -93,6 +94,8 @@ class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
     summary: str | None = None
     """Words that follow the name of the newest Pod, group or job with this name. The first line says how it
     stands and why, and a second line how long it has waited and run."""
+    life: Life | None = None
+    """The periods of that Pod, group or job, up to `until`. Each page has all of them."""
     items: tuple[StoryItem, ...]
     """The items, the oldest first unless the request asks for another order."""
     next: int | None

@@ -6,20 +6,18 @@ from contextlib import suppress
 from itertools import islice
 from typing import Final, NamedTuple
 
-from msgspec import structs
-
+from ganger.audit.periods.examination import as_its_attempt_saw_it, case_in, key_of_cause
+from ganger.audit.periods.periods import JobPeriods, periods_of_job
 from ganger.audit.reexamination import KnownReasons, RefusalSign, WaitTurns
 from ganger.audit.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
 from ganger.audit.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
-from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
+from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps
 from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
 from ganger.domain import events as ev
 from ganger.domain.errors import PluginError
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.objects import Group, Pod
-from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt
@@ -30,7 +28,6 @@ from ganger.history.lives import ObjectLife
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
-from ganger.history.times.decisions import start_of_decision
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
@@ -53,8 +50,6 @@ from ganger.why.doors.audit import (
     search_for_changes,
 )
 from ganger.worker.cluster import Cluster
-from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
-from ganger.worker.object_views import record_of
 
 MAX_MOMENTS: Final = 25
 """Moments of a life at which causes are looked up, and waits of an item whose rivals are."""
@@ -76,44 +71,13 @@ class PastCases:
         self._state: State | None = None
 
     def case_at(self, ref: Ref, position: int) -> Case | None:
-        """Return the Case of a job, group or Pod; None if it is absent. It is valid until the next call.
-
-        For a PodGroup that does not exist yet, it is the Case of a Pod that waits for the group.
-        """
+        """Return the Case of a job, group or Pod; None if it is absent. It is valid until the next call."""
         cluster, state = self._cluster, self._state
         if state is None or state.position > position:
             state = self._state = cluster.state_at(position)
         else:
             state = self._state = cluster.advance_state(state, position)
-        if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
-            return Case(cluster, state, state.at, ref).with_foreign_pods_queued()
-        members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
-        return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
-
-
-def as_its_attempt_saw_it(case: Case) -> Case:
-    """Return `case`, or if its last decision is a rejection, the Case on the snapshot of that attempt.
-
-    They differ if other events were committed while the attempt was being decided.
-    """
-    cluster, position = case.cluster, case.state.position
-    start = cluster.log.position_before_start()
-    entity = None if case.unit is None else case.unit.entity
-    if entity is None or not start <= entity.snapshot < position - 1:
-        return case
-    first = start_of_decision(cluster.log, position)
-    if first is None or entity.snapshot == first - 1:
-        return case
-    attempt = cluster.event(first).payload
-    if not isinstance(attempt, ev.GroupAttempted) or attempt.outcome != "unschedulable":
-        return case
-    if attempt.entity != entity.name:
-        return case
-    decision = map(cluster.event, range(first, position + 1))
-    at_once = [structs.replace(each, position=at) for at, each in enumerate(decision, attempt.snapshot + 1)]
-    state = fold(cluster.state_at(attempt.snapshot), at_once)
-    copy = ClusterCopy(cluster, at_once, state, SubjectIndex())
-    return Case(copy, state, case.now, case.ref).with_foreign_pods_queued()
+        return case_in(cluster, state, state.at, ref)
 
 
 class _KnownCause(NamedTuple):
@@ -151,6 +115,7 @@ class PastJob:
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
         self._followed: dict[ObjectLife, FollowedJob] = {}
         self._failed_attempts: dict[ObjectLife, Counter[StoryStep]] = {}
+        self._periods: dict[ObjectLife, JobPeriods] = {}
         self._stops: dict[ObjectLife, JobStops] = {}
         self._stops_by_step: dict[ObjectLife, dict[StoryStep, list[NumberedStop]]] = {}
 
@@ -167,6 +132,11 @@ class PastJob:
     def job_life(self, life: ObjectLife) -> JobLife:
         followed = self.followed(life)
         return followed.job.life(followed.pods, self.stops_of(life).stops)
+
+    def periods_of(self, life: ObjectLife) -> JobPeriods:
+        if life not in self._periods:
+            self._periods[life] = periods_of_job(self.excerpt, life, self.job_life(life))
+        return self._periods[life]
 
     def stops_of(self, life: ObjectLife) -> JobStops:
         if life not in self._stops:

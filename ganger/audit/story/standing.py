@@ -3,9 +3,10 @@
 from collections.abc import Hashable, Iterable
 from typing import Final, NamedTuple
 
+from ganger.audit.periods.examination import key_of_cause
 from ganger.audit.story.event_runs import PAUSE_US, EventRun
 from ganger.audit.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
-from ganger.audit.story.steps import StoryStep, final_event, key_of_cause
+from ganger.audit.story.steps import StoryStep, final_event
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.phrase import Audience, Phrase
 from ganger.domain.kube.times import SECOND

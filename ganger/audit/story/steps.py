@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import Final, NamedTuple, Protocol
 
+from ganger.audit.periods.examination import key_of_cause
 from ganger.audit.story.event_runs import PAUSE_US, EventRun, PodChange
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
@@ -22,10 +23,8 @@ from ganger.history.history import MAX_PAUSE_US
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Finding, Stage
-from ganger.interpreting.findings.shortage import Horizon
 from ganger.interpreting.workloads.lives.pod_life import LifeStage
 from ganger.store.chain import StoredEvent
-from ganger.why.case.case import SCHEDULED_KINDS
 
 STARTED: Final = "it started"
 CHOSEN: Final = "its nodes were chosen"
@@ -148,17 +147,6 @@ def final_event(runs: Sequence[EventRun], deletion: StoredEvent | None) -> Store
         elif run.is_of_subject and run.lifecycle_change is LifecycleChange.RESUMED:
             end = None
     return end
-
-
-def key_of_cause(cause: Finding) -> Hashable:
-    """Return what two waits with the same cause have in common. In a tree, that includes the group.
-
-    Resources come free together as jobs end, so a wait for room goes on whichever of them is scarcest.
-    """
-    if cause.shortage is not None and cause.is_contention:
-        return cause.stage, Horizon.NOW
-    groups = (each for each in cause.members if each.kind in SCHEDULED_KINDS)
-    return cause.code, cause.resource, *groups
 
 
 class _StepMaker:

@@ -6,6 +6,8 @@ from typing import Final
 
 from msgspec import UNSET
 
+from ganger.audit.periods.items import Life
+from ganger.audit.periods.wording import render_life
 from ganger.audit.story.item_texts import build_story_item
 from ganger.audit.story.items import LineKind, StoryItem, StoryPage
 from ganger.audit.story.past_job import PastJob
@@ -78,11 +80,19 @@ def build_story_page(
     stops = past.stops_of(excerpt.object_lifetimes[-1])
     return StoryPage(
         summary=_story_summary(past, stops, audience),
+        life=_life_of_newest(past, audience),
         items=items,
         next=following,
         stops=render_stops(stops, audience),
         notes=damage_notes() or UNSET,
     )
+
+
+def _life_of_newest(past: PastJob, audience: Audience) -> Life | None:
+    """A CronJob has no life of its own: each of its Jobs has one."""
+    if past.excerpt.ref.kind in REPEATING_KINDS:
+        return None
+    return render_life(past.periods_of(past.excerpt.object_lifetimes[-1]), audience)
 
 
 def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:

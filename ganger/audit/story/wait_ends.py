@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
+from ganger.audit.periods.examination import key_of_cause
 from ganger.audit.story.credit import Placement, is_of_unused_node, needed_changes
 from ganger.audit.story.past_job import PastJob
-from ganger.audit.story.steps import key_of_cause
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.phrase import Ref, refs_in
 from ganger.domain.kube.times import SECOND

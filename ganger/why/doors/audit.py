@@ -13,10 +13,12 @@ from ganger.why.answer.concluding import shown_findings_and_prospect
 from ganger.why.answer.shown_stops import render_stops
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.scheduling.reserved_for_others import jobs_owning_pods
 from ganger.why.checks.shortage.holders import Occupants
 from ganger.why.checks.shortage.record import with_holders
 from ganger.why.outlook.past_rivals import (
     MAX_FOLLOWED_EVENTS,
+    NodeRivals,
     Release,
     Rivals,
     rivals_in_kueue,
@@ -26,12 +28,14 @@ from ganger.why.outlook.past_rivals import (
 
 __all__ = [
     "MAX_FOLLOWED_EVENTS",
+    "NodeRivals",
     "Release",
     "Rivals",
     "find_endless_jobs",
     "findings_and_outlook",
     "findings_as_shown",
     "findings_with_holders",
+    "jobs_owning_pods",
     "render_stops",
     "rivals_in_kueue",
     "rivals_on_nodes",

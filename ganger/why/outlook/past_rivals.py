@@ -155,6 +155,62 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     return rivals
 
 
+class NodeRivals:
+    """Collects the rivals of a wait from the time `since` on, while the caller folds `state`.
+
+    A job counts only while it is on a node that the waiting job could use at that time.
+    """
+
+    def __init__(self, case: Case, state: State, contention: Contention, since: int) -> None:
+        self._cluster = case.cluster
+        self._state = state
+        self._contention = contention
+        self._users = _NodeUsers(state, contention, since)
+        self._nodes = [(since, contention.nodes)]
+        own = next(case.state.pending_pods_of(case.state.queue.entities[contention.entity]))
+        self._own_job = owning_job_of(case.cluster.manifest_at(own.manifest)["metadata"])
+
+    def follows(self, contention: Contention) -> bool:
+        return (contention.entity, contention.resource) == (
+            self._contention.entity,
+            self._contention.resource,
+        )
+
+    def use_nodes(self, nodes: frozenset[str], since: int) -> None:
+        if nodes != self._nodes[-1][1]:
+            self._nodes.append((since, nodes))
+
+    def follow(self, event: ev.Event) -> None:
+        """Follow an event that the State already has."""
+        self._users.follow(event)
+
+    def result(self, until: int) -> Rivals:
+        contention, users = self._contention, self._users
+        ends = [*(since for since, _ in self._nodes[1:]), until]
+        uses = [
+            part
+            for (since, nodes), end in zip(self._nodes, ends, strict=True)
+            for use in users.uses
+            if use.place in nodes and use.job != contention.entity
+            if (part := _part_of_use(use, since, end)) is not None
+        ]
+        later = LaterArrivals(self._cluster, self._state, contention.since, self._own_job)
+        others, is_cut_off = _uses_by_owner(self._cluster, uses, users.manifests, self._own_job, later)
+        rivals = _rivals_from_uses(others, until, contention.resource)
+        rivals.releases = [each for each in _releases_in(others) if each.position]
+        rivals.nodes = frozenset().union(*(nodes for _, nodes in self._nodes))
+        rivals.is_cut_off = is_cut_off
+        return rivals
+
+
+def _part_of_use(use: _CapacityUse, since: int, until: int) -> _CapacityUse | None:
+    """Return the part of a use between two times. If the use goes on after them, its end has no position."""
+    end = use.end if use.end is not None and use.end[1] <= until else (0, until)
+    has_ended_before = use.end is not None and use.end[1] <= since
+    has_begun_after = use.since >= until > since
+    return None if has_ended_before or has_begun_after else replace(use, since=max(use.since, since), end=end)
+
+
 class _NodeUsers:
     """Collects the uses of a contested resource from the time `since` on, while the caller folds `state`.
 

@@ -1,0 +1,170 @@
+"""Asks `why` about a job at a past moment, without remedies or blame. Every view of a wait asks here."""
+
+from collections.abc import Hashable, Sequence
+from typing import Final, NamedTuple
+
+from msgspec import structs
+
+from ganger.audit.periods.exposure import Exposure, exposure_of
+from ganger.domain import events as ev
+from ganger.domain.kube.kinds import POD, POD_GROUP, find_kind
+from ganger.domain.kube.phrase import Audience, Phrase, Ref
+from ganger.domain.kube.times import SECOND
+from ganger.domain.objects import Group, Pod
+from ganger.domain.reducer import fold
+from ganger.domain.state.state import State
+from ganger.history.times.decisions import start_of_decision
+from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage, Topic
+from ganger.interpreting.findings.headline import main_detail_of
+from ganger.interpreting.findings.shortage import Horizon
+from ganger.store.log import EventLog
+from ganger.why.answer.concluding import figured_findings_and_prospect
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.checks.runner import findings_of
+from ganger.why.waiting.failed_checks import CheckGuard
+from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
+from ganger.worker.object_views import record_of
+
+_MAX_LIST_US: Final = 60 * SECOND
+"""A recorder's first read of a cluster goes on as long as another kind is listed within this time."""
+
+NO_CAUSE: Final = Finding(
+    code=f"{Stage.SCHEDULING}.nothingFound",
+    status=Effect.UNKNOWN,
+    topic=Topic.NO_CAUSE,
+    summary=("ganger found no cause",),
+)
+
+
+class Examination(NamedTuple):
+    """What `why` says at `position` and the time `at`, for no reader yet.
+
+    `outlook` is None if the job has started. `findings` begin with the cause, and need not name the holders
+    of a shortage. A cache leaves them out.
+    """
+
+    position: int
+    at: int
+    code: str
+    outlook: Outlook | None
+    summary: Phrase
+    detail: Phrase
+    needs_change: bool
+    cause_key: Hashable
+    exposure: Exposure
+    findings: Sequence[Finding]
+
+    @classmethod
+    def of_findings(
+        cls, position: int, at: int, findings: Sequence[Finding], outlook: Outlook | None = Outlook.UNKNOWN
+    ) -> "Examination":
+        cause = findings[0]
+        is_stuck = outlook is Outlook.STUCK
+        return cls(
+            position=position,
+            at=at,
+            code=cause.code,
+            outlook=outlook,
+            summary=cause.summary,
+            detail=main_detail_of(cause),
+            needs_change=cause.needs_change,
+            cause_key=(key_of_cause(cause), outlook, cause.code if is_stuck else None),
+            exposure=Exposure(),
+            findings=findings,
+        )
+
+    @property
+    def explains_wait(self) -> bool:
+        return self.outlook is not None and self.findings[0].topic is not Topic.NO_CAUSE
+
+    @property
+    def may_pass(self) -> bool:
+        """Whether time alone can change the cause, as when a program is slow or a reservation expires."""
+        return not self.needs_change or self.findings[0].has(Trait.BEHIND_OTHERS)
+
+    def has_cause_of(self, other: "Examination") -> bool:
+        """Whether both have one cause and outlook. The figures may differ."""
+        if self.cause_key == other.cause_key:
+            return True
+        words = Audience().render
+        return self.outlook is other.outlook and words(self.summary) == words(other.summary)
+
+
+def key_of_cause(cause: Finding) -> Hashable:
+    """Return what two waits with the same cause have in common. In a tree, that includes the group.
+
+    Resources come free together as jobs end, so a wait for room goes on whichever of them is scarcest.
+    """
+    if cause.shortage is not None and cause.is_contention:
+        return cause.stage, Horizon.NOW
+    groups = (each for each in cause.members if each.kind in SCHEDULED_KINDS)
+    return cause.code, cause.resource, *groups
+
+
+def examine(case: Case) -> Examination:
+    """Return what `why` says. If a check fails, that failure is the cause."""
+    position = case.state.position
+    with CheckGuard(case.ref) as guard:
+        seen = as_its_attempt_saw_it(case)
+        findings, prospect = figured_findings_and_prospect(seen, findings_of(seen))
+        outlook = None if prospect is None else prospect.outlook
+        found = Examination.of_findings(position, case.now, findings or [NO_CAUSE], outlook)
+        return found._replace(exposure=exposure_of(seen, found.findings[0], outlook))
+    assert guard.failure is not None
+    return Examination.of_findings(position, case.now, [guard.failure])
+
+
+def case_in(cluster: Cluster, state: State, now: int, ref: Ref) -> Case | None:
+    """Return the Case of a job, group or Pod; None if it is absent.
+
+    For a PodGroup that does not exist yet, it is the Case of a Pod that waits for the group.
+    """
+    if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
+        return Case(cluster, state, now, ref).with_foreign_pods_queued()
+    members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
+    return next((Case(cluster, state, now, Ref.parse(f"{POD.name}/{each}")) for each in members), None)
+
+
+def as_its_attempt_saw_it(case: Case) -> Case:
+    """Return `case`, or if its last decision is a rejection, the Case on the snapshot of that attempt.
+
+    They differ if other events were committed while the attempt was being decided.
+    """
+    cluster, position = case.cluster, case.state.position
+    start = cluster.log.position_before_start()
+    entity = None if case.unit is None else case.unit.entity
+    if entity is None or not start <= entity.snapshot < position - 1:
+        return case
+    first = start_of_decision(cluster.log, position)
+    if first is None or entity.snapshot == first - 1:
+        return case
+    attempt = cluster.event(first).payload
+    if not isinstance(attempt, ev.GroupAttempted) or attempt.outcome != "unschedulable":
+        return case
+    if attempt.entity != entity.name:
+        return case
+    decision = map(cluster.event, range(first, position + 1))
+    at_once = [structs.replace(each, position=at) for at, each in enumerate(decision, attempt.snapshot + 1)]
+    state = fold(cluster.state_at(attempt.snapshot), at_once)
+    copy = ClusterCopy(cluster, at_once, state, SubjectIndex())
+    return Case(copy, state, case.now, case.ref).with_foreign_pods_queued()
+
+
+class RecordedLists:
+    """The times in which a recorder was reading the cluster. Until their end, a State is incomplete."""
+
+    def __init__(self, log: EventLog) -> None:
+        self._log = log
+        self._ends: dict[int, int] = {}
+
+    def end_at(self, at: int) -> int:
+        """Return the position at which the lists end that a recorder was reading at a time."""
+        if at not in self._ends:
+            end = self._log.position_at(at)
+            soon = self._log.position_at(at + _MAX_LIST_US)
+            later = self._log.history(ev.CLUSTER, after=end, until=soon)
+            listed = [each for each in later if each.type == ev.KindListed.__name__]
+            self._ends[at] = self.end_at(listed[-1].at) if listed else end
+        return self._ends[at]

@@ -1,0 +1,255 @@
+"""Turns the life of a job into its periods.
+
+`JobLife` says when the job waited, ran and was suspended. Here each of these times gets its position, a wait
+is cut by `waits.py`, and each rejection and victim goes to the period that had begun by its position.
+"""
+
+from bisect import bisect, bisect_left
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import groupby, pairwise
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from ganger.audit.periods.blockers import Blockers
+from ganger.audit.periods.examination import Examination, case_in
+from ganger.audit.periods.items import PeriodActivity
+from ganger.audit.periods.sweep import BURST_US, Sweep
+from ganger.audit.periods.victims import victims_of_attempts
+from ganger.audit.periods.waits import Doubt, OwnEvent, Wait, WaitPart, cut_waits
+from ganger.audit.reexamination import WaitTurns, reasons_of
+from ganger.domain import events as ev
+from ganger.domain.kube.times import LATEST
+from ganger.domain.state.state import State
+from ganger.history.change_ranges import ChangeRanges
+from ganger.history.excerpt import Excerpt
+from ganger.history.gaps import gaps_between
+from ganger.history.history import MAX_PAUSE_US
+from ganger.history.lives import ObjectLife
+from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.lives.ending import LifeState
+from ganger.interpreting.workloads.lives.runs import Activity, JobLife, SteadyPeriod
+from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.store.skipped_damage import left_out_if_unreadable
+from ganger.why.case.case import Case
+from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS, rivals_in_kueue
+
+MAX_EXAMINED_WAITS: Final = 50
+
+_NO_TURNS: Final = (ev.Advised.__name__, ev.NodesHeld.__name__, ev.HoldPaused.__name__)
+"""The events of a job that change none of its causes."""
+
+_POSITION: Final = attrgetter("position")
+
+
+@dataclass
+class Period:
+    """A time in which a job ran, was suspended, or waited with one cause. `until` is None while it lasts.
+
+    A wait has the `examination` of its beginning, if that found a cause, and perhaps a `doubt` about it.
+    `rejections` are those of schedulers. `victims` has the subjects of whole jobs as its keys.
+    """
+
+    activity: PeriodActivity
+    position: int
+    since: int
+    until: int | None
+    examination: Examination | None = None
+    doubt: Doubt | None = None
+    blockers: Blockers = field(default_factory=Blockers)
+    rejections: list[LoggedRejection] = field(default_factory=list)
+    victims: dict[str, None] = field(default_factory=dict)
+
+
+class JobPeriods(NamedTuple):
+    """The periods of a job up to the time `now`. They follow each other without a gap."""
+
+    state: LifeState
+    periods: Sequence[Period]
+    now: int
+
+    def length(self, period: Period) -> int:
+        return max((self.now if period.until is None else period.until) - period.since, 0)
+
+    def length_of(self, activity: PeriodActivity) -> int:
+        return sum(self.length(each) for each in self.periods if each.activity is activity)
+
+    def period_at(self, position: int) -> Period:
+        """Return the period that had begun by a position, or else the first. There must be one."""
+        return self.periods[max(bisect(self.periods, position, key=_POSITION) - 1, 0)]
+
+
+def periods_of_job(excerpt: Excerpt, history: ObjectLife, life: JobLife) -> JobPeriods:
+    """Return the periods of one object of an excerpt, from its creation to the excerpt's end."""
+    job = JobOutline(excerpt, history, life, ChangeRanges(excerpt.cluster, excerpt.last_position))
+    return periods_of_jobs([job])[0]
+
+
+def periods_of_jobs(jobs: Sequence["JobOutline"]) -> list[JobPeriods]:
+    """Return the periods of some jobs of one cluster. Their waits are examined in the order of the log."""
+    sweep = Sweep(jobs[0].excerpt.cluster)
+    parts = iter(cut_waits(sweep, (wait for job in jobs for wait in job.waits.values())))
+    every = [job.with_parts({index: next(parts) for index in job.waits}) for job in jobs]
+    _add_rivals_in_queues(jobs, every, sweep)
+    return every
+
+
+class JobOutline:
+    """What the events of a job show without a State: its uncut periods, and the `waits` among them by index.
+
+    Jobs can share their `changes`.
+    """
+
+    def __init__(self, excerpt: Excerpt, history: ObjectLife, life: JobLife, changes: ChangeRanges) -> None:
+        self.excerpt = excerpt
+        self._history = history
+        self._life = life
+        self._log = log = excerpt.cluster.log
+        self._start = log.position_before_start()
+        self._is_snapshot = excerpt.cluster.is_observed and is_snapshot_without_history(excerpt.cluster.state)
+        self._turns = WaitTurns(excerpt.ref.namespace, history.events, changes)
+        reader = RejectionReader(excerpt.cluster)
+        self._rejections = list(
+            reader.read_containing(history.events, 0, excerpt.last_position, newest_first=False)
+        )
+        self._events = self._own_events()
+        self._periods = list(self._uncut_periods())
+        waiting = [at for at, each in enumerate(self._periods) if each.activity is PeriodActivity.WAITING]
+        self.waits: dict[int, Wait] = {}
+        for index in waiting[:-MAX_EXAMINED_WAITS]:
+            self._periods[index].doubt = Doubt.MANY_WAITS
+        for index in waiting[-MAX_EXAMINED_WAITS:]:
+            if (wait := self._wait_at(index)) is not None:
+                self.waits[index] = wait
+
+    def case_in(self, state: State, now: int) -> Case | None:
+        """Return the Case of the job, or while it has no Pods, of the job that declares it."""
+        excerpt = self.excerpt
+        case = case_in(excerpt.cluster, state, now, excerpt.ref)
+        lacks_pods = case is None or not case.job.pods
+        if lacks_pods and (job := excerpt.declaring_job_at(state.position)) is not None:
+            return case_in(excerpt.cluster, state, now, job)
+        return case
+
+    def with_parts(self, parts: dict[int, list[WaitPart]]) -> JobPeriods:
+        periods = []
+        for index, period in enumerate(self._periods):
+            periods += self._cut(period, parts[index]) if index in parts else [period]
+        job = JobPeriods(self._life.state, periods, self.excerpt.end_time)
+        if periods:
+            for rejection in self._rejections:
+                job.period_at(rejection.position).rejections.append(rejection)
+            for position, victim in victims_of_attempts(self.excerpt.cluster, self._history.events):
+                job.period_at(position).victims[victim] = None
+        return job
+
+    def _own_events(self) -> list[OwnEvent]:
+        reasons = {at: reasons_of(each) for each in self._rejections for at in each.events}
+        events = (each for each in self._history.events if each.type not in _NO_TURNS)
+        return sorted(OwnEvent(each.position, each.at, reasons.get(each.position)) for each in events)
+
+    def _uncut_periods(self) -> Iterator[Period]:
+        """Yield the waits, runs and suspensions. One without a length counts only if nothing else does."""
+        ended = LATEST if self._life.ending is None else self._life.ending.at
+        steady = [each for each in self._life.periods if each.since < min(each.until, ended)]
+        if self._life.ending is not None:
+            while steady and steady[-1].activity is Activity.IDLE:
+                steady.pop()
+        position = self._history.events[0].position
+        for activity, group in groupby(steady or self._life.periods[:1], _activity_of):
+            alike = list(group)
+            since, until = alike[0].since, max(min(alike[-1].until, ended), alike[0].since)
+            position = max(position, self._position_of(since))
+            yield Period(activity, position, since, None if until == LATEST else until)
+
+    def _position_of(self, since: int) -> int:
+        """Return the job's first event at a time, other than a rejection; without one, the log's position."""
+        events = self._events
+        for event in events[bisect_left(events, since, key=attrgetter("at")) :]:
+            if event.at > since:
+                break
+            if event.reasons is None:
+                return event.position
+        return min(self._log.position_at(since), self.excerpt.last_position)
+
+    def _wait_at(self, index: int) -> Wait | None:
+        """Return the part of a wait that the log covers; None if there is none."""
+        period, excerpt = self._periods[index], self.excerpt
+        until = excerpt.end_time if period.until is None else period.until
+        first, last = max(period.position, self._start), excerpt.last_position
+        if self._is_snapshot:
+            first = last = excerpt.cluster.position
+        elif period.until is not None:
+            following = self._periods[index + 1].position if self._periods[index + 1 :] else last + 1
+            rejected = (each.position for each in self._rejections if first <= each.position < following)
+            last = min(max([self._log.position_at(until - 1), *rejected]), last)
+        seen = self._time_of(first)
+        if seen - period.since > MAX_PAUSE_US or self._has_gap(period.since, until):
+            period.doubt = Doubt.NOT_LOGGED
+        if first > last or (self._is_snapshot and period.until is not None):
+            return None
+        return Wait(
+            first=Moment(first, max(seen, period.since)),
+            last=last,
+            until=until,
+            is_over=period.until is not None,
+            events=self._events,
+            turns=self._turns,
+            case_in=self.case_in,
+        )
+
+    def _time_of(self, position: int) -> int:
+        event = next(self._log.search_positions([position]), None)
+        return self._log.head_before_start().at if event is None else event.at
+
+    def _has_gap(self, since: int, until: int) -> bool:
+        if self.excerpt.cluster.state.observed is None or until - since <= MAX_PAUSE_US:
+            return False
+        gaps = (each.gap for each in gaps_between(self._log, since + BURST_US, until - MAX_PAUSE_US))
+        return any(gap.cause not in ("listing", "notServed") for gap in gaps)
+
+    def _cut(self, wait: Period, parts: Sequence[WaitPart]) -> list[Period]:
+        periods = [
+            Period(
+                PeriodActivity.WAITING,
+                part.first.position,
+                part.first.now,
+                wait.until,
+                part.examination,
+                part.doubt or wait.doubt,
+                part.blockers,
+            )
+            for part in parts
+        ]
+        periods[0].position, periods[0].since = wait.position, wait.since
+        for period, following in pairwise(periods):
+            period.until = following.since
+        return periods
+
+
+def _activity_of(period: SteadyPeriod) -> PeriodActivity:
+    if period.is_wait:
+        return PeriodActivity.WAITING
+    return PeriodActivity.RUNNING if period.activity is Activity.RUNS else PeriodActivity.SUSPENDED
+
+
+def _add_rivals_in_queues(jobs: Sequence[JobOutline], every: Sequence[JobPeriods], sweep: Sweep) -> None:
+    """Give each wait for quota its rivals. Kueue's ledger reads the log itself, up to the end of the wait."""
+    waits = [
+        (found.position, job, period)
+        for job, periods in zip(jobs, every, strict=True)
+        for period in periods.periods
+        if (found := period.examination) is not None and found.findings[0].stage is Stage.QUEUE
+    ]
+    for position, job, period in sorted(waits, key=lambda each: each[0]):
+        until = job.excerpt.end_time if period.until is None else period.until
+        last = max(min(sweep.cluster.log.position_at(until), job.excerpt.last_position), position)
+        first = max(position, last - MAX_FOLLOWED_EVENTS)
+        with left_out_if_unreadable():
+            state = sweep.state_at(first)
+            if (case := job.case_in(state, state.at)) is not None:
+                rivals = rivals_in_kueue(case, state.at if first > position else period.since, (last, until))
+                rivals.is_cut_off |= first > position
+                period.blockers.rivals.merge(rivals)

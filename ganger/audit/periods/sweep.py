@@ -1,0 +1,84 @@
+"""Moves one State through a log, for all the jobs that are examined. An earlier State is costly to load."""
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from ganger.audit.periods.occupancy import Occupancy
+from ganger.domain import events as ev
+from ganger.domain.kube.times import SECOND
+from ganger.domain.reducer import fold
+from ganger.domain.state.state import State
+from ganger.history.times.moments import Moment
+from ganger.store.errors import DamagedEvent
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import snapshot_interval
+
+BURST_US: Final = SECOND
+"""The events within this time belong together, such as a gang's new Pods, or the verdicts of one cycle."""
+
+
+class Sweep:
+    """A past State of `cluster`. Each State that it returns is valid until the next call."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self._loaded: tuple[State, Occupancy] | None = None
+        self._ahead: Iterator[ev.Event] = iter(())
+        self._next: ev.Event | None = None
+
+    @property
+    def position(self) -> int | None:
+        return None if self._loaded is None else self._loaded[0].position
+
+    def state_at(self, position: int) -> State:
+        """Fold up to `position`, or load a State if that is faster. Raises as `Cluster.state_at`."""
+        if self._loaded is None:
+            return self._load(position)
+        state, occupancy = self._loaded
+        if not 0 <= position - state.position <= 2 * snapshot_interval(state):
+            return self._load(position)
+        try:
+            while state.position < position:
+                self._fold_next(state, occupancy, position)
+        except DamagedEvent:  # a snapshot may lie between the damage and `position`
+            return self._load(position)
+        occupancy.mark()
+        return state
+
+    def fold_burst(self, until: int, follow: Callable[[ev.Event], None]) -> None:
+        """Fold the next burst, or its part up to `until`, and `follow` each event. Raises DamagedEvent."""
+        assert self._loaded is not None
+        state, occupancy = self._loaded
+        end = self._peek(state, until).at + BURST_US
+        while state.position < until and self._peek(state, until).at <= end:
+            follow(self._fold_next(state, occupancy, until))
+        occupancy.mark()
+
+    def changes_of_stays(self, after: int, until: int) -> Iterator[tuple[Moment, frozenset[str]]]:
+        """Yield when and on which nodes the Pods that stay have changed between two near positions."""
+        self.state_at(until)
+        assert self._loaded is not None
+        if not self._loaded[1].has_mark(after):
+            self._load(after)
+            self.state_at(until)
+        return self._loaded[1].changes_since(after)
+
+    def _load(self, position: int) -> State:
+        self._loaded, self._ahead, self._next = None, iter(()), None
+        state = self.cluster.state_at(position)
+        self._loaded = state, Occupancy(state)
+        return state
+
+    def _peek(self, state: State, until: int) -> ev.Event:
+        if self._next is None:
+            self._next = next(self._ahead, None)
+        if self._next is None:
+            self._ahead = self.cluster.read_events(state.position, until)
+            self._next = next(self._ahead)
+        return self._next
+
+    def _fold_next(self, state: State, occupancy: Occupancy, until: int) -> ev.Event:
+        event, self._next = self._peek(state, until), None
+        occupancy.expect(event)
+        fold(state, (event,))
+        return event

@@ -1,0 +1,321 @@
+"""Cuts a wait where its cause or its outlook changes.
+
+`why` is asked at the beginning of a wait, and after each *turn*:
+
+1. an event of the job itself. A rejection is a turn only if its reasons are new;
+2. a change of the cluster that concerns the job (`JobNeeds`);
+3. an event of another job that can reach the present cause (`exposure.py`);
+4. the end of a usual delay, if the cause is one that passes with time.
+
+The turns of one burst share an examination. After `MAX_EXAMINATIONS`, the examinations of a wait move apart,
+so that their number grows only with the logarithm of its length.
+"""
+
+import enum
+from bisect import bisect
+from collections import deque
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from ganger.audit.periods.blockers import Blockers, BlockerSearch
+from ganger.audit.periods.examination import Examination, RecordedLists, examine
+from ganger.audit.periods.exposure import Exposure, Reach
+from ganger.audit.periods.sweep import BURST_US, Sweep
+from ganger.audit.reexamination import WaitTurns
+from ganger.domain import events as ev
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.state import State
+from ganger.history.times.decisions import end_of_decision
+from ganger.history.times.moments import Moment
+from ganger.store.errors import DamagedEvent
+from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise
+from ganger.why.case.case import Case
+from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS
+
+MAX_EXAMINATIONS: Final = 40
+
+_LATE_PAUSE_SHARE: Final = 4
+"""Beyond that number, an examination holds for this fraction of the wait so far."""
+
+_DELAYS_US: Final = tuple(seconds * SECOND for seconds in (61, 301, 601, 3601))
+"""Just after the times for which `why` lets a program act, or a scheduler keeps nodes."""
+
+
+class Doubt(enum.Enum):
+    """Why the cause of a wait may have changed unnoticed."""
+
+    MANY_TURNS = enum.auto()
+    MANY_WAITS = enum.auto()
+    UNFOLLOWED = enum.auto()
+    NOT_LOGGED = enum.auto()
+
+
+class OwnEvent(NamedTuple):
+    """An event of the waiting job. That of a rejection has its `reasons`, without figures and names."""
+
+    position: int
+    at: int
+    reasons: Hashable = None
+
+
+class Wait(NamedTuple):
+    """A time in which a job waited: from `first`, until the time `until`. `last` is its last position.
+
+    `case_in` returns the job's Case in a State at a time; None if the job is absent.
+    """
+
+    first: Moment
+    last: int
+    until: int
+    is_over: bool
+    events: Sequence[OwnEvent]
+    turns: WaitTurns
+    case_in: Callable[[State, int], Case | None]
+
+
+@dataclass
+class WaitPart:
+    """A part of a wait with one cause."""
+
+    first: Moment
+    examination: Examination | None
+    doubt: Doubt | None = None
+    blockers: Blockers = field(default_factory=Blockers)
+
+
+class _Appointment(NamedTuple):
+    """The job is examined at `position`, because of a `turn`. Without `now`, at the time of that position."""
+
+    position: int
+    turn: Moment
+    now: int | None = None
+
+
+def cut_waits(sweep: Sweep, waits: Iterable[Wait]) -> list[list[WaitPart]]:
+    """Return the parts of each wait. The waits can be of many jobs: they share one pass through the log."""
+    lists = RecordedLists(sweep.cluster.log)
+    cutters = [_Cutter(wait, sweep, lists) for wait in waits]
+    ahead = deque(sorted(cutters, key=attrgetter("due")))
+    begun: list[_Cutter] = []
+    while ahead or begun:
+        first = min([*begun, *([ahead[0]] if ahead else [])], key=attrgetter("due"))
+        listeners = [each for each in begun if each.listens]
+        if listeners and sweep.position is not None and sweep.position < first.due:
+            _fold_burst(sweep, first.due, listeners)
+            continue
+        if ahead and first is ahead[0]:
+            begun.append(ahead.popleft())
+        first.visit()
+        if first.is_done:
+            begun.remove(first)
+    return [each.parts for each in cutters]
+
+
+def _fold_burst(sweep: Sweep, until: int, listeners: Sequence["_Cutter"]) -> None:
+    def follow(event: ev.Event) -> None:
+        for each in listeners:
+            each.follow(event)
+
+    try:
+        sweep.fold_burst(until, follow)
+    except DamagedEvent as damage:
+        skip_or_raise(damage)
+        for each in listeners:
+            each.stop_listening()
+        return
+    for each in listeners:
+        each.look_at_burst()
+
+
+class _Cutter:
+    """Follows one wait. It needs a `visit` at the position `due`, and while it `listens`, each event."""
+
+    def __init__(self, wait: Wait, sweep: Sweep, lists: RecordedLists) -> None:
+        self.parts: list[WaitPart] = []
+        self.is_done = False
+        self._wait = wait
+        self._sweep = sweep
+        self._log = sweep.cluster.log
+        self._lists = lists
+        self._listens_from = wait.last - MAX_FOLLOWED_EVENTS
+        self._state: State | None = None
+        """The State of the sweep, while the cutter listens."""
+        self._looked_at = 0
+        self._exposure = Exposure()
+        self._search: BlockerSearch | None = None
+        self._reasons: set[Hashable] = set()
+        self._examined = Moment(wait.first.position - 1, wait.first.now)
+        self._last_event_turn = wait.first.now
+        self._count = 0
+        self._hit: Moment | None = None
+        self._has_foreign_turn = False
+        self._next: _Appointment | None = self._appointment_for(wait.first)
+
+    @property
+    def due(self) -> int:
+        return self._wait.last if self._next is None else self._next.position
+
+    @property
+    def listens(self) -> bool:
+        return self._state is not None
+
+    def follow(self, event: ev.Event) -> None:
+        assert self._state is not None
+        if self._search is not None:
+            self._search.follow(event)
+        if self._hit is None and self._exposure.is_hit_by(self._state, event.payload):
+            self._hit = Moment(event.position, event.at)
+
+    def look_at_burst(self) -> None:
+        """Bring the next examination forward if another job has caused a turn."""
+        state = self._state
+        if state is None or self._has_foreign_turn:
+            return
+        changes = self._sweep.changes_of_stays(self._looked_at, state.position)
+        self._looked_at = state.position
+        near = (moment for moment, nodes in changes if self._exposure.includes_any(state, nodes))
+        turn = min(filter(None, (self._hit, next(near, None))), default=None)
+        if turn is None:
+            return
+        self._has_foreign_turn = True
+        is_first = self._next is None or turn.now < self._next.turn.now
+        if is_first and (found := self._appointment_for(turn)):
+            self._next = found._replace(position=max(found.position, state.position))
+
+    def stop_listening(self) -> None:
+        """Go on with the logged turns alone, since the events of other jobs are too many or damaged."""
+        if self._state is not None:
+            self._end_search(self._state.at)
+        self._state = None
+        self.parts[-1].doubt = Doubt.UNFOLLOWED
+        self.parts[-1].blockers.rivals.is_cut_off = True
+
+    def visit(self) -> None:
+        appointment = self._next
+        if appointment is None:
+            self._end_search(self._wait.until)
+            self.is_done = True
+            return
+        state, case, found = self._examine(appointment)
+        is_new = self._note(appointment.turn, found)
+        self._note_reasons(appointment.position, found, is_new=is_new)
+        self._exposure = Exposure() if found is None else found.exposure
+        self._state = None
+        if state is not None and case is not None and found is not None:
+            self._listen(state, case, found, appointment)
+        now = appointment.now or (appointment.turn.now if state is None else state.at)
+        self._examined = Moment(appointment.position, now)
+        if appointment.now is None:
+            self._last_event_turn = now
+        self._count += 1
+        self._hit, self._has_foreign_turn = None, False
+        turn = self._next_logged_turn()
+        self._next = self._delay_before(turn, found) or (turn and self._appointment_for(turn))
+
+    def _examine(self, at: _Appointment) -> tuple[State | None, Case | None, Examination | None]:
+        with left_out_if_unreadable():
+            state = self._sweep.state_at(at.position)
+            case = self._wait.case_in(state, at.now or state.at)
+            found = None if case is None else examine(case)
+            return state, case, found if found is not None and found.explains_wait else None
+        return None, None, None
+
+    def _note(self, turn: Moment, found: Examination | None) -> bool:
+        """Begin a part at `turn` if the cause is new, and return whether it is."""
+        parts = self.parts
+        if parts and _is_same_cause(parts[-1].examination, found):
+            return False
+        if parts and turn.now - parts[-1].first.now < BURST_US:  # that cause did not outlast its burst
+            turn, self._search = parts.pop().first, None
+            if parts and _is_same_cause(parts[-1].examination, found):
+                return True
+        elif parts:
+            self._end_search(turn.now)
+        parts.append(WaitPart(turn, found))
+        return True
+
+    def _end_search(self, until: int) -> None:
+        if self._search is not None:
+            with left_out_if_unreadable():
+                self.parts[-1].blockers.merge(self._search.result(until))
+        self._search = None
+
+    def _note_reasons(self, position: int, found: Examination | None, *, is_new: bool) -> None:
+        """A cause that may pass by itself explains later rejections only if it is found a second time."""
+        if is_new:
+            self._reasons.clear()
+        if not is_new or (found is not None and found.needs_change):
+            self._reasons.update(each.reasons for each in self._events_in(self._examined.position, position))
+            self._reasons.discard(None)
+
+    def _listen(self, state: State, case: Case, found: Examination, appointment: _Appointment) -> None:
+        if found.exposure.reach is Reach.NONE:
+            self._end_search(appointment.turn.now)
+            return
+        if appointment.position < self._listens_from:
+            self.stop_listening()
+            return
+        since = max(appointment.turn.now, self.parts[-1].first.now)
+        self._search = self._search or BlockerSearch()
+        with left_out_if_unreadable():
+            self._search.go_on_with(state, case, found, since)
+        self._state, self._looked_at = state, state.position
+
+    def _events_in(self, after: int, last: int) -> Sequence[OwnEvent]:
+        events, position = self._wait.events, attrgetter("position")
+        return events[bisect(events, after, key=position) : bisect(events, last, key=position)]
+
+    def _next_logged_turn(self) -> Moment | None:
+        """Return the first turn after the last examination that can be found without a State."""
+        wait, after = self._wait, self._examined.position
+        new = (each for each in self._events_in(after, wait.last) if each.reasons not in self._reasons)
+        turn = next((Moment(each.position, each.at) for each in new), None)
+        if self._exposure.reach is not Reach.NONE and after < self._listens_from:
+            start = Moment(self._listens_from, self._time_of(self._listens_from))
+            turn = min(turn or start, start)
+        change = next(wait.turns.changes_between(after, turn.position if turn else wait.last + 1), None)
+        return turn if change is None else Moment(change.position, change.at)
+
+    def _time_of(self, position: int) -> int:
+        return next((each.at for each in self._log.search_positions([position])), self._examined.now)
+
+    def _delay_before(self, turn: Moment | None, found: Examination | None) -> _Appointment | None:
+        """Return the examination at the end of the next delay, if that comes before `turn`."""
+        if found is None or not found.may_pass or self._count >= MAX_EXAMINATIONS:
+            return None
+        ends = (self._last_event_turn + delay for delay in _DELAYS_US)
+        end = next((each for each in ends if each > self._examined.now), None)
+        if end is None or end + BURST_US >= (self._wait.until if turn is None else turn.now):
+            return None
+        position = min(max(self._log.position_at(end), self._examined.position), self._wait.last)
+        return _Appointment(position, Moment(position, end), end)
+
+    def _appointment_for(self, turn: Moment) -> _Appointment | None:
+        """Return when to examine the job after a turn; None if the wait is over by then."""
+        wait, settled = self._wait, turn.now + BURST_US
+        if self._count >= MAX_EXAMINATIONS:
+            paused = self._examined.now + (self._examined.now - wait.first.now) // _LATE_PAUSE_SHARE
+            if paused > settled:
+                self.parts[-1].doubt = Doubt.MANY_TURNS
+                settled = paused
+        is_cut_short = wait.is_over and settled >= wait.until
+        if is_cut_short and self.parts:
+            return None
+        end = min(max(self._log.position_at(settled), turn.position), wait.last)
+        own = self._events_in(turn.position - 1, end)
+        rejections = [each.position for each in own if each.reasons is not None]
+        if self._sweep.cluster.state.is_observe_only:
+            end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
+        elif rejections and (is_cut_short or not self._has_turn_between(rejections[-1], end)):
+            end = end_of_decision(self._log, rejections[-1])  # as `rejections` examines it
+        return _Appointment(end, turn)
+
+    def _has_turn_between(self, rejection: int, end: int) -> bool:
+        after = end_of_decision(self._log, rejection)
+        return bool(self._events_in(after, end)) or any(self._wait.turns.changes_between(after, end + 1))
+
+
+def _is_same_cause(one: Examination | None, other: Examination | None) -> bool:
+    return one is other if one is None or other is None else one.has_cause_of(other)
