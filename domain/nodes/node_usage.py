@@ -18,7 +18,7 @@ The first is used as long as the nodes stay the same, so that its caches pass fr
 """
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from operator import add
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, TypeVar, cast
 
@@ -242,6 +242,13 @@ class NodeUsage:
     def expected_on_own_node(self) -> Mapping[int, Sequence[Peer]]:
         """The nominated Pods that the topology counts lack, so that a filter must add them on their node."""
         return {} if self.counts_expected_in_domains else self.expected
+
+    def assumed_and_nominated_peers(self) -> Iterator[Peer]:
+        """Yield the Pods that rules count beside `pods_on_nodes`, also those outside these nodes."""
+        yield from (peer for (peer, _), times in self._assumed.items() if times > 0)
+        yield from (peer for peers in self.expected.values() for peer in peers)
+        if self.outer is not None:
+            yield from self.outer[0].assumed_and_nominated_peers()
 
     def for_domain(self, key: str, domain: int) -> "NodeUsage":
         """Return a separate NodeUsage for one topology domain, given by its label key and its index.

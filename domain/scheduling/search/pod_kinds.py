@@ -64,8 +64,8 @@ def _labels_that_rules_read(shapes: Sequence[PodShape], usage: NodeUsage) -> set
     own = {shape.peer.terms for shape in shapes if shape.peer is not None}
     if not own:
         return set()
-    nominated = (peer for peers in usage.expected.values() for peer in peers)
-    others = {peer.terms for peer in (*usage.pods_on_nodes.distinct_pod_peers(with_terms=True), *nominated)}
+    bound = usage.pods_on_nodes.distinct_pod_peers(with_terms=True)
+    others = {peer.terms for peer in (*bound, *usage.assumed_and_nominated_peers())}
     selectors = [term.selector for terms in filter(None, own | others) for term in terms.anti_affinity]
     selectors += (term.selector for terms in filter(None, own) for term in terms.affinity)
     selectors += (each.selector for shape in shapes for each in shape.spread if each.hard)

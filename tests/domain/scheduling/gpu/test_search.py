@@ -148,3 +148,32 @@ def test_attempt_says_if_the_limit_ended_its_search(racks, stopped):
     (attempt,) = cluster.submit(gang).told(ev.GroupAttempted)
     assert (attempt.outcome, attempt.search_stopped) == ("unschedulable", stopped)
     assert ("the search for another placement reached its limit" in attempt.groups[0].message) is stopped
+
+
+def away_from(app, key):
+    term = {"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": key}
+    return {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+
+
+def test_further_group_respects_the_anti_affinity_of_a_sibling():
+    first = members("first", [None], affinity=away_from("job", "rack"))
+    further = tight_gang(of_group={"parent": "top"}, labels={"app": "job"})
+    cluster = GpuCluster(*sevens(2, rack="a"))
+    cluster.submit([composite("top", 1), group("first", 1, parent="top"), *first, *further])
+    assert (len(cluster.nodes_of("first")), cluster.nodes_of("job")) == (1, [])
+
+
+@pytest.mark.parametrize("is_further_group", [False, True])
+@pytest.mark.parametrize("rule", ["anti-affinity", "spread"])
+def test_search_respects_a_pod_that_is_nominated_to_another_rack_of_the_zone(rule, is_further_group):
+    spread = {"topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "minDomains": 2}
+    rules = {
+        "anti-affinity": {"affinity": away_from("job", "zone")},
+        "spread": {"topologySpreadConstraints": [spread | {"labelSelector": {"matchLabels": {"app": "job"}}}]},
+    }
+    cluster = GpuCluster(*sevens(2, "a", rack="a", zone="z"), *sevens(1, "b", rack="b", zone="z"))
+    cluster.submit([composite("top", 1, **topology_constraint("rack")), group("first", 1, parent="top")])
+    cluster.submit(members("first", [None], nodeSelector={"rack": "a"}), job("old", 7, node="b0"))
+    cluster.submit(job("vip", 7, nodeSelector={"rack": "b"}, **HIGH, **rules[rule]))
+    cluster.submit(tight_gang(of_group={"parent": "top"} if is_further_group else {}, labels={"app": "job"}))
+    assert (cluster.evicted(), cluster.nodes_of("job")) == (["old"], [])
