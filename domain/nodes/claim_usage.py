@@ -139,6 +139,11 @@ class ClaimUsage:
             return demands
         return {plugin: self._cached_filter_results(plugin, demand) for plugin, demand in demands.items()}
 
+    def demands_of(self, pod: str) -> Hashable:
+        """Return a value that is equal for Pods to which the filters give the same answers."""
+        demands = self._demands_by_plugin(pod)
+        return demands if isinstance(demands, PluginText) else tuple(demands.items())
+
     def fits(self, pod: str, row: int) -> bool:
         demands, node = self._demands_by_plugin(pod), self._columns.facts[row]
         if isinstance(demands, PluginText):

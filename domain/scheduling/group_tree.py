@@ -93,6 +93,8 @@ class GroupOutcome(msgspec.Struct):
     """The rule that the group or a descendant breaks, if its error is not inherited."""
     lean: bool = False
     """For a root: whether each group got its minimum before any got more."""
+    searched: frozenset[str] = frozenset()
+    """For a PodGroup: the keys of the members whose nodes the exact search chose, whatever their scores."""
     search_stopped: bool = False
     """Whether the bound ended the search for this group, so that it may fit although it is refused."""
     search_steps: int = 0

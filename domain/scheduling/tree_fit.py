@@ -198,7 +198,7 @@ def _outcome_of_plan(root: GroupToTry, plan: Plan, usage: NodeUsage) -> GroupOut
         for outcome in paths[pod.group]:
             outcome.placed.append(placed)
     for *_, leaf in paths.values():
-        keys = {each.pod.key for each in leaf.placed}
+        keys = leaf.searched = frozenset(each.pod.key for each in leaf.placed)
         leaf.untried = [pod for pod in leaf.untried if pod.key not in keys]
         leaf.scheduled, leaf.remaining = leaf.scheduled + len(keys), len(leaf.untried)
     return result

@@ -10,6 +10,9 @@ from ganger.domain.state.state import State
 DECISIONS: Final = 4_000
 """The most attempts on forks for a search with a deadline. Creating a fork counts as one."""
 
+DECISIONS_FOR_STOPPED_SEARCH: Final = 50
+"""An attempt whose search for a placement reaches its limit takes about as long as so many others."""
+
 _MIN_DECISIONS: Final = 300
 """Enough to try each kind of change."""
 

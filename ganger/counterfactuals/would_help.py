@@ -23,7 +23,7 @@ from ganger.counterfactuals.looser_claims import (
 )
 from ganger.counterfactuals.looser_rules import search_constraint_to_drop, search_selector_fix
 from ganger.counterfactuals.lower_minimum import search_lower_minimum
-from ganger.counterfactuals.member_order import search_member_reordering, search_siblings_lean_setting
+from ganger.counterfactuals.member_order import search_member_reordering, search_scheduler_settings
 from ganger.counterfactuals.more_nodes import search_more_nodes
 from ganger.counterfactuals.node_labels import search_node_labels
 from ganger.counterfactuals.pod_limits import search_missing_pod_limits
@@ -57,7 +57,7 @@ _CHEAP_SEARCHES: tuple[Finder, ...] = (
 _COSTLY_SEARCHES: tuple[Finder, ...] = (
     search_more_nodes,
     search_lower_minimum,
-    search_siblings_lean_setting,
+    search_scheduler_settings,
     search_job_deletions,
 )
 """Changes that cost more, in the same order."""

@@ -111,7 +111,8 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     Refusal: `cause` is what decided it, `placements` are the topology domains in which the groups did not
     fit. `lean`: the tree would have started with `siblings: lean`. `proof` is `infeasible` if no placement
     exists, for the reason `proof_by`, else `notFound`; None if nothing was refused. `missed` is a placement
-    that exists but that the scheduler did not find.
+    that exists but that the scheduler did not find. `search_stopped`: the limit ended a search of the
+    attempt, and no proof makes up for that.
 
     Details need the attempt to be repeated. `not_repeated` says that other rules made it, `plugin_error` that
     a plugin of another package cannot be used. `looks` has per-node results, from detail level 2 on.
@@ -150,6 +151,7 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     proof: str | None = None
     proof_by: str | None = None
     missed: tuple[PodPlacement, ...] = ()
+    search_stopped: bool = False
     plugin_error: str = ""
     not_repeated: str = ""
     bound: tuple[OnNode, ...] = ()

@@ -190,12 +190,18 @@ def node_overview(turn: TriedPod, *, every_node: bool) -> NodeOverview:
         where=turn.where,
         total_nodes=len(usage),
         chosen=chosen,
-        by=None if chosen is None else "nomination" if turn.pod.nominated == turn.node else "score",
+        by=None if chosen is None else _how_node_was_chosen(turn),
         second_best=None if chosen is None else min(others, key=_score_sort_key, default=None),
         alike=results.grouped_by_verdict(),
         weights=_score_weights(usage.profile, next(iter(scored.values()), None)),
         nodes=results.node_verdicts(scored) if every_node else (),
     )
+
+
+def _how_node_was_chosen(turn: TriedPod) -> str:
+    if turn.is_searched:
+        return "search"
+    return "nomination" if turn.pod.nominated == turn.node else "score"
 
 
 def _score_weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:

@@ -11,11 +11,12 @@ from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.queue.queue import Entity, LastOutcome
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.pre_bind import bind_deadline_of, find_binding_blocker
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import Analysis
 from ganger.explaining.misfits.devices import cause_of_claim_gate
-from ganger.explaining.proofs.feasibility import check_feasibility
+from ganger.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 from ganger.explaining.recorded_attempt import (
     RecordedAttempt,
     group_finding_of,
@@ -190,6 +191,10 @@ def with_preemption_and_feasibility(question: Question, analysis: Analysis, enti
     if attempt is None or not entity.rejected:
         return analysis
     shown = check_feasibility(question.state, entity, question.now)
+    # A proof is about free capacity, and says nothing of the search that preemption makes.
+    is_open = attempt.findings.search_stopped and (
+        shown.proof != INFEASIBLE or bool(policy_of(question.state).evictable_units(entity, question.now))
+    )
     return replace(
         analysis,
         awaited=describe_awaited_victims(question.state, attempt.findings.victims),
@@ -197,6 +202,7 @@ def with_preemption_and_feasibility(question: Question, analysis: Analysis, enti
         proof=shown.proof,
         proof_by=shown.by,
         missed=shown.missed,
+        search_stopped=is_open,
     )
 
 

@@ -16,6 +16,7 @@ from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.advising.shadow_scheduler import first_verdict_position
 from ganger.domain.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.kube.times import SECOND
+from ganger.domain.nodes.plugins.registry import TOPOLOGY_FILTERS
 from ganger.domain.objects import Group, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.decision import Decision
@@ -208,9 +209,11 @@ class DryRunScheduler:
         now = max(self.now, state.at)
         decision = Trial(self.cluster, state, now).decide(entity)
         if decision.attempt.outcome == "scheduled":
-            return DryRunDecision(state, state, decision)
-        if not entity.is_pod and (start := self._start_under_published_policy(state, entity, now)):
-            return DryRunDecision(state, state, start)
+            return self._refusal_for_nominees(state, entity, now) or DryRunDecision(state, state, decision)
+        # The policy `gpu` finds placements that the rules of kube-scheduler miss.
+        published = None if entity.is_pod else self._try_under_published_policy(state, entity, now)
+        if published and published.decision.bindings:
+            return DryRunDecision(state, state, published.decision)
         shared = self.shared
         trial = (
             shared.trial
@@ -220,11 +223,18 @@ class DryRunScheduler:
         attempted = trial.apply_events([decision.attempt])  # alone: no Pod is evicted
         return DryRunDecision(state, attempted.state, decision)
 
-    def _start_under_published_policy(self, state: State, entity: Entity, now: int) -> Decision | None:
-        """Return the decision that starts a group under the policy on its scheduler's Lease; else None.
+    def _refusal_for_nominees(self, state: State, entity: Entity, now: int) -> DryRunDecision | None:
+        """Return the refusal by the published policy, if that counts nominated Pods in their whole domain."""
+        if not state.nominated or (tried := self._try_under_published_policy(state, entity, now)) is None:
+            return None
+        attempt = tried.decision.attempt
+        filters = {reason.filter for shape in attempt.shapes for reason in shape.nodes}
+        if attempt.outcome == "scheduled" or filters.isdisjoint(each.name for each in TOPOLOGY_FILTERS):
+            return None
+        return tried._replace(after=Trial(self.cluster, tried.before, now).apply_events([attempt]).state)
 
-        The policy `gpu` finds placements that the rules of kube-scheduler miss.
-        """
+    def _try_under_published_policy(self, state: State, entity: Entity, now: int) -> DryRunDecision | None:
+        """Return the decision under the policy `gpu`, if the scheduler's Lease names it; else None."""
         scheduler = next(state.pending_pods_of(entity)).spec.scheduler
         if not published_policy_events(state, scheduler):
             return None
@@ -236,8 +246,7 @@ class DryRunScheduler:
         same = configured.queue.entities.get(entity.name)
         if same is None or same.gate is not None:  # ganger schedule groups or gates these Pods in another way
             return None
-        decision = Trial(self.cluster, configured, now).decide(same)
-        return decision if decision.bindings else None
+        return DryRunDecision(configured, configured, Trial(self.cluster, configured, now).decide(same))
 
     def confirms_refusal(
         self, state: State, refusal: SchedulerRefusal, *, listed: bool = False

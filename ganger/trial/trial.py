@@ -11,7 +11,7 @@ from copy import copy
 from typing import TYPE_CHECKING, Any, Final
 
 from ganger.counterfactuals.goal import StartGoal
-from ganger.counterfactuals.search_budget import SearchBudget
+from ganger.counterfactuals.search_budget import DECISIONS_FOR_STOPPED_SEARCH, SearchBudget
 from ganger.counterfactuals.would_help import waiting_entity
 from ganger.domain.cycle import decide_for
 from ganger.domain.events import Event, Payload, PodAdded, PodAssumed, PodBound, PodEvicted, PodUpdated
@@ -276,7 +276,10 @@ class Trial:
             elif refused_at != (state.position, self.now):
                 if (entity := waiting_entity(state, goal.kind, goal.key)) is not None and entity.gate is None:
                     budget.spend()
-                    batch.payloads += decide_for(state, entity, self.now).payloads
+                    decision = decide_for(state, entity, self.now)
+                    if decision.attempt.search_stopped:
+                        budget.spend(DECISIONS_FOR_STOPPED_SEARCH)
+                    batch.payloads += decision.payloads
                 if not any(isinstance(each, PodBound | PodAssumed) for each in batch.payloads):
                     refused_at = state.position + len(batch.payloads), self.now
             else:

@@ -17,6 +17,7 @@ from support.api_servers.scripted_api_server import (
     write_kubeconfig,
 )
 from support.objects.build import node, pod
+from support.objects.rack_rules import alone_in_rack
 from support.running.observed import refused
 
 NO_ROOM = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
@@ -102,3 +103,37 @@ def test_tree_is_judged_with_the_published_siblings(ganger, tmp_path, siblings, 
     (tmp_path / "dump.json").write_text(json.dumps({"kind": "List", "items": items}))
     told = ganger("why", "compositepodgroup/top", "-o", "json", "-f", str(tmp_path / "dump.json")).out
     assert any(each["code"].startswith("scheduling.fits") for each in json.loads(told)["findings"]) == starts
+
+
+@pytest.mark.parametrize("asked", [["pod/again"], []])
+def test_nominated_pod_counts_in_its_rack_under_the_published_policy(ganger, tmp_path, asked):
+    metadata = {"name": "ganger", "namespace": "kube-system", "annotations": {POLICY: GPU}}
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata}
+    own = {"schedulerName": "ganger"}
+    urgent = manifests.pod("urgent", gpu=8, labels={"job": "urgent"}, **own, **alone_in_rack("urgent"))
+    again = manifests.pod("again", gpu=1, labels={"job": "old"}, **own)
+    said = "0/2 nodes are available: 2 node(s) didn't satisfy existing pods anti-affinity rules."
+    items = [
+        *(manifests.node(f"n{gpus}", gpu=gpus, labels={"rack": "a"}) for gpus in (1, 8)),
+        lease | {"spec": {"holderIdentity": "one"}},
+        urgent | {"status": {"nominatedNodeName": "n8"}},
+        refused(again, said),
+    ]
+    (tmp_path / "dump.json").write_text(json.dumps({"kind": "List", "items": items}))
+    told = " ".join(ganger("why", *asked, "-f", str(tmp_path / "dump.json")).out.split())
+    assert "the anti-affinity of other Pods keeps it off n1" in told
+    assert not asked or "Pod default/urgent is nominated to n8, and counts there" in told
+
+
+@pytest.mark.parametrize(("sizes", "is_offered"), [([2, 2, 2, 7], True), ([2, 2, 4, 6], False)])
+def test_policy_gpu_is_offered_for_a_placement_that_kube_scheduler_misses(
+    ganger, tmp_path, sizes, is_offered
+):
+    items = [
+        *(manifests.node(name, gpu=7) for name in ("n0", "n1")),
+        manifests.group("job", len(sizes)),
+        *(manifests.pod(f"job-{number}", gpu=gpus, group="job") for number, gpus in enumerate(sizes)),
+    ]
+    (tmp_path / "dump.json").write_text(json.dumps({"kind": "List", "items": items}))
+    told = ganger("why", "podgroup/job", "-o", "json", "-f", str(tmp_path / "dump.json")).out
+    assert ("usePolicyGpu" in [each["kind"] for each in json.loads(told)["wouldHelp"]]) is is_offered

@@ -86,14 +86,15 @@ class Counting:
     def _count_copies_of_pod_group(self, counts: _Counts, area: Area) -> int:
         pods, kinds = self._pods, list(counts.members)
         self._steps.spend(2 + len(kinds) // 2, cells=(2 + len(kinds)) * len(area.rows))
-        room = {kind: pods.count_fitting(kind, area.rows) for kind in kinds}
+        room = {kind: pods.count_fitting([kind], area.rows) for kind in kinds}
         if sum(min(room[kind], count) for kind, count in counts.members.items()) < counts.needed:
             return 0
         usable = area.rows[pods.room[:, area.rows][kinds].any(axis=0)]
         free = map(sum, pods.free[usable].T.tolist())
         by_resource = (has // least for has, least in zip(free, counts.least, strict=True) if least)
         by_kind = (room[kind] // count for kind, count in counts.certain.items())
-        return min([sum(room.values()) // counts.needed, *by_kind, *by_resource])
+        together = min(sum(room.values()), pods.count_fitting(kinds, usable))
+        return min([together // counts.needed, *by_kind, *by_resource])
 
     def _counts_of(self, need: PlacementNeed) -> _Counts:
         if (twin := self.twin_numbers[need.subject]) not in self._counts:

@@ -32,6 +32,7 @@ from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
+from ganger.domain.objects import Pod
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.search.steps import Steps
 
@@ -53,11 +54,16 @@ def sort_into_kinds(members: Sequence[Member], usage: NodeUsage) -> list[PodKind
     plain = {each: each if usage.profile.added_filters else _seen_by_filters(each, labels) for each in shapes}
     kinds: dict[Hashable, PodKind] = {}
     for pod, shape in members:
-        key = plain[shape.without_claims], shape.claimant and (pod.spec.volumes, pod.spec.entries)
+        key = plain[shape.without_claims], shape.claimant and _claims_of(pod, usage)
         if key not in kinds:
             kinds[key] = PodKind(replace(key[0], claimant=shape.claimant), [])
         kinds[key].keys.append(pod.key)
     return list(kinds.values())
+
+
+def _claims_of(pod: Pod, usage: NodeUsage) -> Hashable:
+    """Pods with equal specs can differ: each gets its own claims from a template, and these can be bound."""
+    return pod.spec.volumes, pod.spec.entries, usage.claims and usage.claims.demands_of(pod.key)
 
 
 def _labels_that_rules_read(shapes: Sequence[PodShape], usage: NodeUsage) -> set[str]:
@@ -104,8 +110,8 @@ class PodKinds:
 
     `nodes` (K, N) marks the nodes that each kind may use, and `room` counts its Pods that fit on each, were
     it alone. `requests` (K, R) and `free` (N, R) have the requested resources, each in the largest unit that
-    divides all requests. `conflicts` (K, K) marks the kinds that cannot share a node. `apart` has, for each
-    kind, the topology labels of which no two of its Pods can share a value.
+    divides all requests. `conflicts` (K, K) marks the kinds that cannot share a node. `apart` marks, for each
+    topology label, the kinds that cannot share a value of it.
 
     If `is_decided_by_nodes`, Pods fit together whenever each node can take its own. `preference` ranks the
     nodes, lowest first.
@@ -123,7 +129,7 @@ class PodKinds:
         self.has_claims = any(shape.claimant or shape.from_devices for shape in self.shapes)
         self.is_decided_by_nodes = not (self.has_claims or any(self.follows_members))
         self.conflicts: Mask = np.zeros((len(kinds), len(kinds)), dtype=np.bool_)
-        self.apart: list[list[str]] = [[] for _ in kinds]
+        self.apart: dict[str, Mask] = {}
         for one in with_rules:
             self._note_conflicts_of(one)
         self._counts = [len(kind.keys) for kind in kinds]
@@ -142,12 +148,17 @@ class PodKinds:
         other.room = other._room_for_each_kind_alone()
         return other
 
-    def count_fitting(self, kind: int, rows: Rows) -> int:
-        """Return an upper bound on the Pods of one kind that fit on `rows` together."""
-        room = self.room[kind, rows]
+    def count_fitting(self, kinds: list[int], rows: Rows) -> int:
+        """Return an upper bound on the Pods of these kinds that fit on `rows` together."""
+        room = self.room[np.ix_(kinds, rows)].sum(axis=0)
         most = int(room.sum())
-        for key in self.apart[kind]:
-            most = min(most, len(np.unique(self.usage.columns.labels(key).codes[rows[room > 0]])))
+        is_single = np.diag([self._counts[kind] == 1 for kind in kinds])
+        for key, apart in self.apart.items():
+            if (apart[np.ix_(kinds, kinds)] | is_single).all():
+                codes = self.usage.columns.labels(key).codes[rows]
+                most = min(
+                    most, len(np.unique(codes[(room > 0) & (codes >= 0)])) + int(room[codes < 0].sum())
+                )
         return most
 
     def _without_rules_that_follow_members(self, shape: PodShape) -> PodShape:
@@ -183,8 +194,9 @@ class PodKinds:
                 is_everywhere = bool((codes[self.nodes[one] & self.nodes[other]] >= 0).all())
                 conflicts |= is_everywhere
                 self.is_decided_by_nodes &= is_everywhere and is_one_node_each(columns, term.topology_key)
-                if is_everywhere and one == other:
-                    self.apart[one].append(term.topology_key)
+                if term.topology_key not in self.apart:
+                    self.apart[term.topology_key] = np.zeros_like(self.conflicts)
+                self.apart[term.topology_key][[one, other], [other, one]] = True
             self.conflicts[[one, other], [other, one]] |= conflicts
 
     def _room_for_each_kind_alone(self) -> Numbers:

@@ -65,6 +65,8 @@ def _describe_chosen_node(look: NodeOverview) -> str:
     choice = f"chosen: {look.chosen.node} (score {look.chosen.total})"
     if look.by == "nomination":
         choice = f"chosen: {look.chosen.node} (nominated before, score {look.chosen.total})"
+    if look.by == "search" and look.second_best is not None:
+        return f"chosen: {look.chosen.node}, not by its score, but by a search for room for the whole job"
     if look.second_best is None:
         return f"{choice}, the only node that it fits on"
     return f"{choice}; {second_best_node_text(look.second_best)}"

@@ -456,7 +456,8 @@ class NodeOverview(ExplanationPart, frozen=True, kw_only=True):
     chosen: ScoredNode | None
     """The node that the Pod got or would have got. None if it got no node."""
     by: str | None
-    """How the node was chosen: by its `score`, or by the Pod's `nomination`. None without `chosen`."""
+    """How the node was chosen: by its `score`, by the Pod's `nomination`, or by the `search` for a placement
+    of the whole job. None without `chosen`."""
     second_best: ScoredNode | None
     """The node with the highest total among the other nodes on which the Pod fits, or None."""
     alike: tuple[AlikeNodes, ...]

@@ -28,7 +28,8 @@ class TriedPod(NamedTuple):
     """One Pod's step in a replayed scheduling attempt.
 
     `usage` is the node usage that the Pod saw; later steps mutate it. `where` is the topology domain in which
-    it was tried. `node` is the node that it got or would have got; None if it did not fit.
+    it was tried. `node` is the node that it got or would have got; None if it did not fit. With
+    `is_searched`, the exact search chose that node.
     """
 
     pod: Pod
@@ -36,6 +37,7 @@ class TriedPod(NamedTuple):
     usage: NodeUsage
     where: str | None
     node: str | None
+    is_searched: bool = False
 
 
 def first_unfit_pod(state: State, entity: Entity, now: int, among: Collection[str] = ()) -> TriedPod | None:
@@ -71,11 +73,12 @@ def _simulate_attempt_pod_by_pod(state: State, entity: Entity, now: int) -> Iter
 def replay_placed_pods(outcome: GroupOutcome, usage: NodeUsage) -> Iterator[TriedPod]:
     """Yield each Pod of a group tree that was scheduled, with the node usage just before its placement."""
     domains = dict(_chosen_domains_by_group(outcome, ()))
+    searched = {key for each in outcome.walk_outcomes() for key in each.searched}
     for placed in outcome.placed:
         inner, where = usage, None
         for key, name in domains[f"{POD_GROUP}/{placed.pod.group}"]:
             inner, where = inner.for_named_domain(key, name), name
-        yield TriedPod(placed.pod, placed.shape, inner, where, placed.node)
+        yield TriedPod(placed.pod, placed.shape, inner, where, placed.node, placed.pod.key in searched)
         usage.assume(usage.columns.row[placed.node], placed.shape)
 
 
@@ -112,7 +115,9 @@ def replay_refused_tree(outcome: GroupOutcome, usage: NodeUsage, where: str | No
 def _replay_leaf_group(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
     for number, placed in enumerate(outcome.placed):
         yield from _unfit_pods_at_step(outcome, number, usage, where)
-        yield TriedPod(placed.pod, placed.shape, usage, where, placed.node)
+        yield TriedPod(
+            placed.pod, placed.shape, usage, where, placed.node, placed.pod.key in outcome.searched
+        )
         assume_placed([placed], usage)
     yield from _unfit_pods_at_step(outcome, len(outcome.placed), usage, where)
     unassume_placed_pods(outcome.placed, usage)

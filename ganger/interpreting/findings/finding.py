@@ -227,6 +227,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     `refusal` is set if the finding says why a scheduler refuses the Pods, or would refuse them.
     With `never`, a count has proved that the end of all other jobs is not enough. `is_unmodelled` means that
     a program decides whose rules or objects ganger does not know, so that it cannot tell if waiting helps.
+    With `may_fit`, the limit has ended the search for a placement, so the refusal proves nothing.
 
     A lack of room has its figures in `shortage`, and `clauses` has only further facts. The answer sets
     `standing`, such as `is waiting behind 3 jobs`, `overtaking`, such as `2 later jobs started before it`,
@@ -257,6 +258,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     repeats: tuple[str, ...] = ()
     is_unmodelled: bool = False
     never: bool = False
+    may_fit: bool = False
     refusal: Refusal | None = None
     topic: Topic | None = None
     shortage: NodeShortage | QuotaShortage | None = None

@@ -153,6 +153,7 @@ class Fix:
     START_SCHEDULER: Final = RemedyKind("startScheduler", Harm.NOTHING)
     STOP_NEW_SERVICE: Final = RemedyKind("stopNewService", Harm.NOTHING)
     STOP_OVERTAKING: Final = RemedyKind("changeQueuePolicy", Harm.OTHER_PLACE)
+    SWITCH_TO_POLICY_GPU: Final = RemedyKind("usePolicyGpu", Harm.NOTHING)
     TOLERATE: Final = RemedyKind("tolerate", Harm.RECREATES)
     TOLERATE_FOR_ALL: Final = RemedyKind("tolerate", Harm.LIFTS_POLICY)
     UNCORDON: Final = RemedyKind("uncordon", Harm.NOTHING)

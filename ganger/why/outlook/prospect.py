@@ -161,7 +161,7 @@ def _is_under_way(cause: Finding, findings: Sequence[Finding]) -> bool:
 
 def is_certain(cause: Finding, findings: Sequence[Finding]) -> bool:
     """Whether the cluster does not contradict `cause`, and nothing at its stage is unknown or under way."""
-    if cause.agrees is False or cause.is_unmodelled:
+    if cause.agrees is False or cause.is_unmodelled or cause.may_fit:
         return False
     if cause.never and cause.stage is not Stage.SCHEDULING:
         return True

@@ -1,4 +1,4 @@
-"""The largest Pods first can miss a placement. Then `why` must not say that there is none."""
+"""The policy kube-scheduler can miss a placement. Then `why` must not say that there is none."""
 
 from itertools import combinations_with_replacement, product
 
@@ -20,13 +20,12 @@ def test_why_calls_gang_infeasible_only_if_brute_force_finds_no_placement(sqlite
     missed = 0
     for number, sizes in enumerate(each for each in gangs if 15 <= sum(each) <= 16 and len(set(each)) > 1):
         members = [pod(f"g-{n}", gpu=size, group="g") for n, size in enumerate(sizes)]
-        cluster = GpuCluster(*nodes(2)).submit([group("g", len(sizes)), *members])
+        cluster = GpuCluster(*nodes(2), policy="kube-scheduler").submit([group("g", len(sizes)), *members])
         if not cluster.nodes_of("g"):
             told = why(in_log(cluster, EventLog(sqlite_store, f"s{number}")), POD_GROUP, "default/g")
             assert (told.proof != "infeasible") is fits_two_nodes(sizes), sizes
             if fits_two_nodes(sizes):
                 missed += 1
                 assert told.outlook != "stuck"
-                assert "its Pods differ, so a placement may exist" in told.findings[-1].text
-                assert not any("not fit even" in each.text for each in told.findings)
+                assert told.missed
     assert missed

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import ASSUMED_VICTIMS, may_have_other_victims
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.queue.queue import LastOutcome
@@ -133,6 +134,7 @@ class PodsDoNotFitCheck(Check):
             finding = replace(finding, ends_with=(Code.SCHEDULING_NO_SCHEDULER,))
         if finding.is_contention:
             finding = replace(finding, remedies=(*_fractional_gpu_remedies(unit), *finding.remedies))
+            finding = replace(finding, remedies=(*finding.remedies, *_missed_placement_remedies(case, unit)))
         yield _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding
 
 
@@ -170,6 +172,13 @@ def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
             kind=Fix.WAIT_FOR_JOBS, phrase=("wait until other Pods free a GPU, or enough of a shared one",)
         )
         yield Remedy(kind=Fix.ADD_NODES, phrase=("add a node with a GPU",))
+
+
+def _missed_placement_remedies(case: Case, unit: SchedulingUnit) -> Iterator[Remedy]:
+    """Offer ganger for a placement that kube-scheduler misses. Where ganger schedules, a trial tests that."""
+    if case.state.is_observe_only and unit.analysis.missed and unit.scheduler == DEFAULT_SCHEDULER:
+        words = "use ganger schedule --policy gpu, which finds the placement that this scheduler misses"
+        yield Remedy(kind=Fix.USE_POLICY_GPU, phrase=(words,))
 
 
 def _describe_flavor_selectors(case: Case) -> str:

@@ -9,7 +9,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, RefList, phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
-from ganger.domain.objects import Group, Pod
+from ganger.domain.objects import COMPOSITE, Group, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
@@ -248,12 +248,11 @@ def _no_reservation_finding(case: Case, entity: Entity, no_hold: NoHold) -> Find
     elif no_hold.reason is NoHoldReason.NEVER_FITS and case.cached(pods_to_be_released):
         why, is_futile = (" while a gang that is below its minimum uses them",), True
     elif no_hold.reason is NoHoldReason.NEVER_FITS:
-        is_futile = len(set(map(state.shape_of, state.pending_pods_of(entity)))) == 1
-        if is_futile:
-            why = (" because it will not fit even when the running jobs finish",)
-        else:  # Pods are placed one by one and never moved, which can miss a placement
-            why = (" because ganger finds no placement for it even when the running jobs finish",)
-            clauses.append(("its Pods differ, so a placement may exist",))
+        # The limit can end a search for members that differ. The outlook says whether there is a proof.
+        shapes = set(map(state.shape_of, state.pending_pods_of(entity)))
+        are_equal = len(shapes) == 1 and entity.kind != COMPOSITE
+        result = "it will not fit" if are_equal else "ganger finds no placement for it"
+        why, is_futile = (f" because {result} even when the running jobs finish",), True
     if no_hold.until_us is not None:
         clauses.append((f"ganger can reserve nodes for it from {rfc3339(no_hold.until_us)} at the earliest",))
     summary = phrase("no nodes are reserved for it", why)

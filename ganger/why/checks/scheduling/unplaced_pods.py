@@ -37,6 +37,8 @@ _COUNTED_CAUSES: Final = frozenset(
     )
 )
 
+_SEARCH_STOPPED: Final = "it may fit in another way, but the search for one reached its limit"
+
 
 class UnplacedPods(NamedTuple):
     """Pods that still need a node. With `is_ahead`, they are gated or do not exist yet."""
@@ -182,6 +184,8 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
             remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
             ends_with=codes_with(Trait.EXPLAINS_SHORTAGE) if lacks_room else (),
         )
+    if analysis.search_stopped and finding.needs_change and not (shortage and shortage.never):
+        finding = replace(finding, clauses=((_SEARCH_STOPPED,), *finding.clauses), may_fit=True)
     if shortage is None:
         return finding
     return replace(finding.with_shortage(shortage), never=shortage.never and finding.needs_change)

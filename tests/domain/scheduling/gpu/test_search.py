@@ -6,6 +6,7 @@ import pytest
 
 from ganger.domain import events as ev
 from ganger.testing.manifests import composite, group, node, pod, topology_constraint
+from support.objects import devices, volumes
 from support.objects.gpu_cluster import HIGH, GpuCluster, job
 
 PREFERRED_RACK = "kueue.x-k8s.io/podset-preferred-topology"
@@ -130,21 +131,26 @@ def test_amounts_beyond_64_bits_are_searched_exactly():
     assert len(GpuCluster(*large).submit([group("job", 6), *pods]).nodes_of("job")) == 6
 
 
-def one_rack_too_few(racks):
-    """Each Pod wants a rack to itself. No count shows that they do not fit, since they are of many sizes."""
-    term = {"labelSelector": {"matchLabels": {"app": "job"}}, "topologyKey": "rack"}
-    apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
-    hosts = [each for rack in range(racks) for each in sevens(2, f"r{rack}-", rack=f"r{rack}")]
-    sizes = [1 + number % 3 for number in range(racks + 1)]
-    return GpuCluster(*hosts), [
-        group("job", racks + 1),
-        *members("job", sizes, labels={"app": "job"}, affinity=apart),
+def one_rack_too_few():
+    """Each Pod wants a rack to itself, and they are of several sizes."""
+    hosts = [each for rack in range(20) for each in sevens(2, f"r{rack}-", rack=f"r{rack}")]
+    pods = members("job", [1, 2, 3] * 7, labels={"app": "job"}, affinity=away_from("job", "rack"))
+    return GpuCluster(*hosts), [group("job", len(pods)), *pods]
+
+
+def many_small_kinds():
+    hosts = [node(f"n{number}", cpu="67", memory="67Gi") for number in range(4)]
+    sizes = [(3 + number % 14, 3 + 5 * number % 14) for number in range(28)]
+    pods = [
+        pod(f"job-{number}", cpu=str(cpu), memory=f"{memory}Gi", group="job")
+        for number, (cpu, memory) in enumerate(sizes)
     ]
+    return GpuCluster(*hosts), [group("job", len(pods)), *pods]
 
 
-@pytest.mark.parametrize(("racks", "stopped"), [(3, False), (20, True)])
-def test_attempt_says_if_the_limit_ended_its_search(racks, stopped):
-    cluster, gang = one_rack_too_few(racks)
+@pytest.mark.parametrize(("scene", "stopped"), [(one_rack_too_few, False), (many_small_kinds, True)])
+def test_attempt_says_if_the_limit_ended_its_search(scene, stopped):
+    cluster, gang = scene()
     (attempt,) = cluster.submit(gang).told(ev.GroupAttempted)
     assert (attempt.outcome, attempt.search_stopped) == ("unschedulable", stopped)
     assert ("the search for another placement reached its limit" in attempt.groups[0].message) is stopped
@@ -169,7 +175,9 @@ def test_search_respects_a_pod_that_is_nominated_to_another_rack_of_the_zone(rul
     spread = {"topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "minDomains": 2}
     rules = {
         "anti-affinity": {"affinity": away_from("job", "zone")},
-        "spread": {"topologySpreadConstraints": [spread | {"labelSelector": {"matchLabels": {"app": "job"}}}]},
+        "spread": {
+            "topologySpreadConstraints": [spread | {"labelSelector": {"matchLabels": {"app": "job"}}}]
+        },
     }
     cluster = GpuCluster(*sevens(2, "a", rack="a", zone="z"), *sevens(1, "b", rack="b", zone="z"))
     cluster.submit([composite("top", 1, **topology_constraint("rack")), group("first", 1, parent="top")])
@@ -177,3 +185,35 @@ def test_search_respects_a_pod_that_is_nominated_to_another_rack_of_the_zone(rul
     cluster.submit(job("vip", 7, nodeSelector={"rack": "b"}, **HIGH, **rules[rule]))
     cluster.submit(tight_gang(of_group={"parent": "top"} if is_further_group else {}, labels={"app": "job"}))
     assert (cluster.evicted(), cluster.nodes_of("job")) == (["old"], [])
+
+
+def test_gang_with_devices_starts_although_no_order_of_its_pods_works():
+    templates = [
+        devices.resource(
+            "ResourceClaimTemplate", f"t{n}", spec=devices.claim("", devices.request(count=n))["spec"]
+        )
+        for n in (2, 3)
+    ]
+    hosts = [each for name in ("n0", "n1") for each in (node(name), devices.pool(devices.gpus(7), name))]
+    pods = [
+        pod(
+            f"job-{number}",
+            group="job",
+            resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": f"t{n}"}],
+        )
+        for number, n in enumerate([3, 3, 2, 2, 2, 2])
+    ]
+    cluster = GpuCluster(devices.resource("DeviceClass", "gpu"), *templates, *hosts)
+    cluster.submit([group("job", 6), *pods])
+    assert cluster.nodes_of("job") == ["n0"] * 3 + ["n1"] * 3
+    assert cluster.node_of("job-0") != cluster.node_of("job-1")
+
+
+def test_equal_pods_whose_ephemeral_volumes_are_bound_to_different_nodes():
+    scratch = {"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": volumes.claim("")["spec"]}}}
+    hosts = [volumes.host(name, cpu="64", gpu=7) for name in ("a0", "b0")]
+    disks = [volumes.volume(f"pv-{number}", at=name) for number, name in enumerate(["a0", "b0"] * 2)]
+    large = [pod(f"large-{number}", gpu=3, group="job") for number in range(2)]
+    gang = [group("job", 6), *large, *members("job", [2] * 4, volumes=[scratch])]
+    cluster = GpuCluster(*hosts, *disks).submit(gang).run(60)
+    assert cluster.nodes_of("job") == ["a0"] * 3 + ["b0"] * 3
