@@ -150,11 +150,11 @@ class PodKinds:
 
     def count_fitting(self, kinds: list[int], rows: Rows) -> int:
         """Return an upper bound on the Pods of these kinds that fit on `rows` together."""
-        room = self.room[np.ix_(kinds, rows)].sum(axis=0)
+        room = self.room[np.array(kinds)[:, np.newaxis], rows].sum(axis=0)
         most = int(room.sum())
-        is_single = np.diag([self._counts[kind] == 1 for kind in kinds])
         for key, apart in self.apart.items():
-            if (apart[np.ix_(kinds, kinds)] | is_single).all():
+            is_single = np.diag([self._counts[kind] == 1 for kind in kinds])
+            if (apart[kinds][:, kinds] | is_single).all():
                 codes = self.usage.columns.labels(key).codes[rows]
                 most = min(
                     most, len(np.unique(codes[(room > 0) & (codes >= 0)])) + int(room[codes < 0].sum())
