@@ -1,4 +1,4 @@
 """What `why` would have said in the past: the stories of `ganger history`, and `ganger rejections`.
 
-Start with `story/story.py` or `rejections.py`. Both ask `why` at the moments that `reexamination.py` chooses.
+Start with `story/story.py` or `rejections.py`. Both get their causes from `periods/`.
 """

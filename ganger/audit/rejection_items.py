@@ -31,10 +31,10 @@ _FIT_PATTERNS: Final = (
 
 
 class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
-    """What `why` says at the first rejection of a wait."""
+    """What `why` says at a rejection, or at an earlier one if nothing has changed the cause since."""
 
     position: int
-    """The position at which the wait was examined. All rejections of one wait have the same position."""
+    """The position of the latest examination up to the rejection."""
     object: str
     """The subject that `why` was asked about: the gang, its job, or an equal Pod."""
     job: str
@@ -92,7 +92,7 @@ class Rejection(msgspec.Struct, frozen=True, kw_only=True):
     history: str = ""
     """The path of the gang's history on a server."""
     cause: RejectionCause | UnsetType | None = UNSET
-    """The cause of the rejection's wait. None if it was not examined. Left out without `explain`."""
+    """The cause of the rejection. None if it was not examined. Left out without `explain`."""
 
     @property
     def cause_text(self) -> str:
@@ -135,7 +135,7 @@ class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
     stuck: int | UnsetType = UNSET
     """How many of these `jobs` had the outlook `stuck`. Only for a cause."""
     example: Rejection | UnsetType = UNSET
-    """A rejection of the wait that has the most rejections. Only for a cause."""
+    """The first rejection of the job that has the most rejections. Only for a cause."""
 
 
 class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True):

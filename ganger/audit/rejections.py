@@ -223,30 +223,30 @@ def _counted_names(
 
 
 class _Tally:
-    """The rejections that count for one name: by gang, and if they have causes, by wait."""
+    """The rejections that count for one name: by gang, and if they have causes, by job."""
 
     def __init__(self) -> None:
         self._gangs: Counter[str] = Counter()
-        self._waits: Counter[RejectionCause] = Counter()
-        self._examples: dict[RejectionCause, Rejection] = {}
+        self._jobs: Counter[str] = Counter()
+        self._stuck: set[str] = set()
+        self._examples: dict[str, Rejection] = {}
 
     def add(self, rejection: LoggedRejection, cause: RejectionCause | UnsetType | None) -> None:
         self._gangs[rejection.gang] += 1
         if cause:
-            self._waits[cause] += 1
-            if cause not in self._examples:
-                self._examples[cause] = to_item(rejection, cause)
+            self._jobs[cause.job] += 1
+            if cause.outlook is Outlook.STUCK:
+                self._stuck.add(cause.job)
+            if cause.job not in self._examples:
+                self._examples[cause.job] = to_item(rejection, cause)
 
     def to_count(self, name: str) -> RejectionCount:
         count = RejectionCount(name=name, rejections=self._gangs.total(), gangs=len(self._gangs))
-        if not self._waits:
+        if not self._jobs:
             return count
-        [(commonest, _)] = self._waits.most_common(1)
+        [(commonest, _)] = self._jobs.most_common(1)
         return msgspec.structs.replace(
-            count,
-            jobs=len({wait.job for wait in self._waits}),
-            stuck=len({wait.job for wait in self._waits if wait.outlook is Outlook.STUCK}),
-            example=self._examples[commonest],
+            count, jobs=len(self._jobs), stuck=len(self._stuck), example=self._examples[commonest]
         )
 
 

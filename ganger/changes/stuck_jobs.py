@@ -1,6 +1,6 @@
 """The jobs that cannot start at the end of a period, or could not at some time in it, with their blame.
 
-A job is tested soon after each of the times that `reexamination.py` names, as `why --at` would. Jobs share
+A job is tested soon after each of the times in `times_to_examine.py`, as `why --at` would. Jobs share
 these moments where they can, since each needs a copy.
 """
 
@@ -10,10 +10,11 @@ from functools import cached_property, partial
 from itertools import pairwise
 from typing import Final, NamedTuple, TypeVar
 
-from ganger.audit.reexamination import JobNeeds, TimeToExamine, needs_of_job, times_to_examine
+from ganger.audit.periods.turns import JobNeeds
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
+from ganger.changes.times_to_examine import TimeToExamine, needs_of_job, times_to_examine
 from ganger.changes.victims import HarmSearch, UndecidedJob, Victim
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import NODE

@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
-from ganger.audit.reexamination import JobNeeds
+from ganger.audit.periods.turns import JobNeeds
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget

@@ -3,6 +3,7 @@
 import pytest
 
 import ganger
+from ganger.audit.periods import examination as asking
 from ganger.audit.rejection_causes import examination
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
@@ -30,8 +31,8 @@ def test_repeats_and_later_readers_need_no_further_question(sqlite_store, monkey
     for others in (1, 2, 3):
         record.see(refused(pod("big", cpu="9"), lacks_cpu(1, others)))
     asked = []
-    findings_of = examination.findings_of
-    monkeypatch.setattr(examination, "findings_of", lambda case: asked.append(case) or findings_of(case))
+    findings_of = asking.findings_of
+    monkeypatch.setattr(asking, "findings_of", lambda case: asked.append(case) or findings_of(case))
     cache = examination.ExaminationCache()
 
     items = explained(record.cluster, cache=cache)
@@ -182,7 +183,7 @@ def test_cause_names_the_node_that_cannot_be_used(sqlite_store):
 def test_failed_check_is_named_and_spares_the_list(sqlite_store, monkeypatch):
     record = Advising(sqlite_store, node("n1"), refused(pod("big", cpu="9")))
     monkeypatch.setattr("ganger.counterfactuals.search_budget.SURVIVED_ERRORS", (Exception,))
-    monkeypatch.setattr(examination, "findings_of", lambda _: 1 / 0)
+    monkeypatch.setattr(asking, "findings_of", lambda _: 1 / 0)
 
     (item,) = explained(record.cluster)
 

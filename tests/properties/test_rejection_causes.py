@@ -2,6 +2,7 @@
 
 from collections import Counter
 from contextlib import closing
+from itertools import groupby
 from random import Random
 
 import pytest
@@ -123,9 +124,6 @@ def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed)
 
 
 def assert_is_same_in_all_pages_and_counts(cluster, items, random):
-    waits = {}
-    for item in items:
-        waits.setdefault((item.gang, item.cause), []).append(item)
     index = random.randrange(len(items))
     position = items[index].position
     assert ask(cluster, since=str(position), paging=Paging(limit=3)).items == items[index : index + 3]
@@ -138,8 +136,22 @@ def assert_is_same_in_all_pages_and_counts(cluster, items, random):
         assert counts == Counter(getattr(each.cause, field) for each in items)
 
     rows = WaitExaminer(cluster).newest_waits(RejectionFilter(), before=position, until=cluster.position)
-    folded = [(each[-1], len(each), each[0].time) for each in waits.values() if each[-1].position < position]
-    assert list(rows) == sorted(folded, key=lambda row: -row[0].position)
+    folded = [(each[-1], len(each), each[0].time) for each in waits_in(cluster, items)]
+    assert list(rows) == sorted(
+        (row for row in folded if row[0].position < position), key=lambda row: -row[0].position
+    )
+
+
+def waits_in(cluster, items):
+    """Yield the rejections in a row of each gang that have one cause, with no start or deletion between."""
+
+    def key_of(item):
+        earlier = cluster.log.history(item.gang, until=item.position)
+        ends = sum(each.type in ("PodBound", "PodDeleted") for each in earlier)
+        return item.gang, ends, item.cause.code, item.cause.outlook
+
+    for _, wait in groupby(sorted(items, key=lambda item: item.gang), key_of):
+        yield list(wait)
 
 
 def record_jobs_without_groups(log, random):

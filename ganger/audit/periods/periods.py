@@ -15,9 +15,9 @@ from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.examination import Examination, case_in
 from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.sweep import BURST_US, Sweep
+from ganger.audit.periods.turns import WaitTurns, reasons_of
 from ganger.audit.periods.victims import victims_of_attempts
 from ganger.audit.periods.waits import Doubt, OwnEvent, Wait, WaitPart, cut_waits
-from ganger.audit.reexamination import WaitTurns, reasons_of
 from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
 from ganger.domain.state.state import State

@@ -23,7 +23,7 @@ from ganger.audit.periods.blockers import Blockers, BlockerSearch
 from ganger.audit.periods.examination import Examination, RecordedLists, examine
 from ganger.audit.periods.exposure import Exposure, Reach
 from ganger.audit.periods.sweep import BURST_US, Sweep
-from ganger.audit.reexamination import WaitTurns
+from ganger.audit.periods.turns import WaitTurns
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State

@@ -1,86 +1,69 @@
-"""Asks `why` about a gang at the moment of one of its rejections, without remedies or blame.
+"""Chooses the moment and the object at which a rejection is examined.
 
 For a Pod without a group, the question is about its job, if that lacks nodes and its pending Pods are alike.
 A queue's refusal is about the job, too, unless that has further gangs or runs.
 A rejection that was read in a list is examined after the rest of the cluster was read. If a recorded gang
-seems to fit, it is examined again a second later, when the other changes of that moment have arrived. In a
-pruned log, a wait is examined at its first remaining rejection.
+seems to fit, it is examined again a second later, when the other changes of that moment have arrived.
 """
 
-from collections.abc import Hashable
 from typing import Final, NamedTuple
 
-from ganger.audit.periods.examination import as_its_attempt_saw_it, key_of_cause
+from ganger.audit.periods.examination import NO_CAUSE, Examination, RecordedLists, case_in, examine
+from ganger.audit.periods.exposure import Reach
+from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.rejection_items import RejectionCause
-from ganger.audit.story.past_job import PastCases
 from ganger.domain import events as ev
-from ganger.domain.kube.phrase import Audience, Phrase, Ref
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.objects import Pod
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.jobs import top_owner_of
 from ganger.history.times.decisions import end_of_decision
 from ganger.interpreting.findings.codes import Trait, codes_with
-from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
-from ganger.interpreting.findings.headline import main_detail_of
+from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.bounded_store import BoundedStore
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.case.case import Case
-from ganger.why.checks.runner import findings_of
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster import Cluster
 
 _MAX_CACHED: Final = 20_000
 
-_MAX_LIST_US: Final = 60 * SECOND
-"""A recorder's first read of a cluster goes on as long as another kind is listed within this time."""
-
-_BURST_US: Final = SECOND
-"""Another scheduler's verdicts and bindings of one cycle reach a record within this time."""
-
-_NO_CAUSE: Final = Finding(
-    code=f"{Stage.SCHEDULING}.nothingFound",
-    status=Effect.UNKNOWN,
-    summary=("ganger found no cause",),
-    clauses=(),
-)
+_MAX_FOLDED: Final = 2_000
+"""After so many events, a new examination is cheaper than following the other jobs."""
 
 
-class Examination(NamedTuple):
-    """The headline of `why` at `position`, for no reader yet. Equal causes have the same `cause_key`."""
+class ExaminedGang(NamedTuple):
+    """An examination of the subject `object`, which is a rejected gang or its `job`."""
 
+    found: Examination
     position: int
+    """The rejection's position if that was an attempt, although its decision may end later."""
     object: str
     job: str
-    code: str
-    outlook: Outlook | None
-    summary: Phrase
-    detail: Phrase
-    needs_change: bool
-    cause_key: Hashable
 
     def render_for(self, audience: Audience) -> RejectionCause:
         return RejectionCause(
             position=self.position,
             object=self.object,
             job=self.job,
-            code=self.code,
-            outlook=self.outlook,
-            summary=audience.render(self.summary),
-            detail=audience.render(self.detail),
+            code=self.found.code,
+            outlook=self.found.outlook,
+            summary=audience.render(self.found.summary),
+            detail=audience.render(self.found.detail),
         )
 
 
-class ExaminationCache(BoundedStore[Examination]):
+class ExaminationCache(BoundedStore[ExaminedGang]):
     """The examinations of one log, by gang and position. They never change, so all readers can share them."""
 
     def __init__(self) -> None:
         super().__init__(_MAX_CACHED)
+        self.outdated = BoundedStore[bool](_MAX_CACHED)
+        """Whether other jobs have caused a turn, by the positions of an examination and a later rejection."""
 
 
 def ends_wait(gang: str, event: StoredEvent) -> bool:
@@ -101,31 +84,50 @@ class PastGangs:
         self._cluster = cluster
         self._log = cluster.log
         self._cache = cache
-        self._cases = PastCases(cluster)
-        self._later_cases = PastCases(cluster)
-        self._list_ends: dict[int, int] = {}
+        self._sweep = Sweep(cluster)
+        self._later_sweep = Sweep(cluster)
+        self._lists = RecordedLists(cluster.log)
 
-    def examine(self, rejection: LoggedRejection) -> Examination:
+    def examine(self, rejection: LoggedRejection) -> ExaminedGang:
         """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
-        first = self._examine_once(self._cases, rejection, self._position_to_examine(rejection))
+        first = self._examine_once(self._sweep, rejection, self._position_to_examine(rejection))
         if rejection.attempt is not None:
             return first._replace(position=rejection.position)
-        if first.code not in codes_with(Trait.SEEMS_TO_FIT):
+        if first.found.code not in codes_with(Trait.SEEMS_TO_FIT):
             return first
-        position = rejection.while_standing(self._log.position_at(rejection.time_of_reasons + _BURST_US))
-        later = self._examine_once(self._later_cases, rejection, max(position, first.position))
-        return later if later.needs_change else first
+        position = rejection.while_standing(self._log.position_at(rejection.time_of_reasons + BURST_US))
+        later = self._examine_once(self._later_sweep, rejection, max(position, first.position))
+        return later if later.found.needs_change else first
 
-    def _examine_once(self, cases: PastCases, rejection: LoggedRejection, position: int) -> Examination:
+    def _examine_once(self, sweep: Sweep, rejection: LoggedRejection, position: int) -> ExaminedGang:
         key = rejection.gang, rejection.stage, position
-        examination = self._cache.get(key)
-        if examination is None:
-            examination = _examine(cases, rejection, position)
-            self._cache.put(key, examination)
-        return examination
+        examined = self._cache.get(key)
+        if examined is None:
+            examined = _examine(sweep, rejection, position)
+            examined = examined._replace(found=examined.found._replace(findings=()))
+            self._cache.put(key, examined)
+        return examined
+
+    def have_others_outdated(self, found: Examination, rejection: LoggedRejection) -> bool:
+        """Whether other jobs have caused a turn between an examination and a later rejection.
+
+        Only the Pods that stay matter. What the others do to a rejection shows in its reasons.
+        """
+        after = found.position
+        if found.exposure.reach is Reach.NONE or rejection.position <= after:
+            return False
+        if rejection.position - after > _MAX_FOLDED:
+            return True
+        is_outdated = self._cache.outdated.get((after, rejection.position))
+        if is_outdated is None:
+            changes = self._sweep.changes_of_stays(after, rejection.position)
+            state = self._sweep.state_at(rejection.position)
+            is_outdated = any(found.exposure.includes_any(state, nodes) for _, nodes in changes)
+            self._cache.outdated.put((after, rejection.position), is_outdated)
+        return is_outdated
 
     def job_of(self, rejection: LoggedRejection) -> str:
-        case = self._cases.case_at(Ref.parse(rejection.gang), self._position_to_examine(rejection))
+        case = _case_of(self._sweep, rejection, self._position_to_examine(rejection))
         return rejection.gang if case is None else _job_of(case).subject
 
     def _position_to_examine(self, rejection: LoggedRejection) -> int:
@@ -135,10 +137,10 @@ class PastGangs:
         if is_snapshot_without_history(self._cluster.state):
             return self._cluster.position
         if rejection.stage is not Stage.SCHEDULING:  # the object that reports it follows in the same batch
-            return rejection.while_standing(self._end_of_lists(rejection.time_of_reasons))
+            return rejection.while_standing(self._lists.end_at(rejection.time_of_reasons))
         if not self._was_read_in_list(rejection):
             return rejection.position
-        end = self._end_of_lists(rejection.at)
+        end = self._lists.end_at(rejection.at)
         later = self._log.history(rejection.gang, after=rejection.position, until=end)
         return next((event.position - 1 for event in later if ends_wait(rejection.gang, event)), end)
 
@@ -149,16 +151,7 @@ class PastGangs:
         if not any(event.type.endswith("Added") for event in batch):
             return False
         is_old = rejection.at - rejection.verdicts[0].since > MAX_PAUSE_US
-        return is_old or self._end_of_lists(rejection.at) > log.position_at(rejection.at)
-
-    def _end_of_lists(self, at: int) -> int:
-        """Return the position at which the lists end that a recorder was reading at a time."""
-        if at not in self._list_ends:
-            end = self._log.position_at(at)
-            soon = self._log.position_at(at + _MAX_LIST_US)
-            listed = list(self._log.events_of_type(ev.KindListed.__name__, after=end, until=soon))
-            self._list_ends[at] = self._end_of_lists(listed[-1].at) if listed else end
-        return self._list_ends[at]
+        return is_old or self._lists.end_at(rejection.at) > log.position_at(rejection.at)
 
 
 def _job_of(case: Case) -> Ref:
@@ -167,57 +160,35 @@ def _job_of(case: Case) -> Ref:
     return case.job_of(case.record)
 
 
-def _examine(cases: PastCases, rejection: LoggedRejection, position: int) -> Examination:
-    ref = Ref.parse(rejection.gang)
-    case = cases.case_at(ref, position)
+def _case_of(sweep: Sweep, rejection: LoggedRejection, position: int) -> Case | None:
+    state = sweep.state_at(position)
+    return case_in(sweep.cluster, state, state.at, Ref.parse(rejection.gang))
+
+
+def _examine(sweep: Sweep, rejection: LoggedRejection, position: int) -> ExaminedGang:
+    gang, case = rejection.gang, _case_of(sweep, rejection, position)
     if case is None:
-        return _to_examination(position, ref, ref, _NO_CAUSE)
-    with CheckGuard(ref) as guard:
-        case = as_its_attempt_saw_it(case)
+        return ExaminedGang(Examination.of_findings(position, rejection.at, [NO_CAUSE]), position, gang, gang)
+    with CheckGuard(case.ref) as guard:
         job = _job_of(case)
-        if rejection.stage is Stage.QUEUE and job.kind not in REPEATING_KINDS:
-            of_owner = Case(case.cluster, case.state, case.now, job)
-            case = of_owner if of_owner.job.groups == case.job.groups else case
-        if (of_job := _headline_of_owner(case, job)) is not None:
-            return _to_examination(position, job, job, *of_job)
-        return _to_examination(position, case.ref, job, *_headline_of(case))
+        owner = Case(case.cluster, case.state, case.now, job)
+        is_of_queue = rejection.stage is Stage.QUEUE and job.kind not in REPEATING_KINDS
+        if is_of_queue and owner.job.groups == case.job.groups:
+            case = owner
+        elif _stands_for_pods_of(owner, case) and _says_why_pods_wait(of_job := examine(owner)):
+            return ExaminedGang(of_job, position, job.subject, job.subject)
+        return ExaminedGang(examine(case), position, case.ref.subject, job.subject)
     assert guard.failure is not None
-    return _to_examination(position, ref, ref, guard.failure)
+    return ExaminedGang(Examination.of_findings(position, case.now, [guard.failure]), position, gang, gang)
 
 
-def _headline_of(case: Case) -> tuple[Finding, Outlook | None]:
-    findings, prospect = figured_findings_and_prospect(case, findings_of(case))
-    return next(iter(findings), _NO_CAUSE), None if prospect is None else prospect.outlook
-
-
-def _headline_of_owner(case: Case, job: Ref) -> tuple[Finding, Outlook] | None:
-    """Return the headline of a single Pod's job, if it says why such Pods get no nodes.
-
-    One Pod may only have to wait for a node, while its job needs more nodes than there are.
-    """
+def _stands_for_pods_of(owner: Case, case: Case) -> bool:
+    """One Pod may only have to wait for a node, while its job needs more nodes than there are."""
     pod = case.record
-    if not isinstance(pod, Pod) or job == case.ref:
-        return None
-    owner = Case(case.cluster, case.state, case.now, job)
-    if {each.spec.shape for each in owner.job.pending} != {pod.spec.shape}:
-        return None
-    cause, outlook = _headline_of(owner)
-    if outlook is None or cause.stage is not Stage.SCHEDULING or not cause.needs_change:
-        return None
-    return cause, outlook
+    if not isinstance(pod, Pod) or owner.ref == case.ref:
+        return False
+    return {each.spec.shape for each in owner.job.pending} == {pod.spec.shape}
 
 
-def _to_examination(
-    position: int, asked: Ref, job: Ref, cause: Finding, outlook: Outlook | None = Outlook.UNKNOWN
-) -> Examination:
-    return Examination(
-        position=position,
-        object=asked.subject,
-        job=job.subject,
-        code=cause.code,
-        outlook=outlook,
-        summary=cause.summary,
-        detail=main_detail_of(cause),
-        needs_change=cause.needs_change,
-        cause_key=(key_of_cause(cause), outlook),
-    )
+def _says_why_pods_wait(found: Examination) -> bool:
+    return found.outlook is not None and found.needs_change and found.findings[0].stage is Stage.SCHEDULING

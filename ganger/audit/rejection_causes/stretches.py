@@ -1,7 +1,7 @@
 """Reads which rejections of a scheduler can share an examination. This needs no State.
 
 A group is pending until a member gets a node, or the group is deleted. The equal Pods of a job without a
-group are pending together, until none of the rejected Pods is left. The turns of `reexamination.py` divide
+group are pending together, until none of the rejected Pods is left. The turns of `periods/turns.py` divide
 that time into *stretches*. They depend only on earlier events, so they are the same for each page and period.
 """
 
@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.audit.reexamination import WaitTurns, pod_likeness
+from ganger.audit.periods.turns import WaitTurns, pod_likeness
 from ganger.audit.rejection_causes.examination import deletes_gang, ends_wait
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD

@@ -1,23 +1,24 @@
-"""Divides the rejections of a job into waits, and gives each rejection the cause of its wait.
+"""Gives each rejection the latest examination up to its position, and folds equal causes into waits.
 
-A wait is the rejections of a pending time (`stretches.py`) in a row that have the same cause and outlook. A
-job is followed from the beginning of that time, also if that precedes the period that was asked for. So a
-rejection has the same cause in each page and each period.
+The turns are those of a job's periods, but only a rejection is examined: the first after each turn. So a
+rejection has the outlook of its own position, and the same cause in each page and each period.
 
-Time may run out, so the newest stretches come first. But a State moves only forward, and an earlier State is
-costly to load. So stretches are examined in batches, each in the order of the log.
+Time may run out, so the newest stretches (`stretches.py`) come first. But a State moves only forward, and an
+earlier State is costly to load. So stretches are examined in batches, each in the order of the log.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ganger.audit.reexamination import KnownReasons, RefusalSign
+from ganger.audit.periods.examination import Examination
+from ganger.audit.periods.exposure import Reach
+from ganger.audit.periods.turns import KnownReasons, RefusalSign, reasons_of
 from ganger.audit.rejection_causes.examination import (
-    Examination,
     ExaminationCache,
+    ExaminedGang,
     PastGangs,
     deletes_gang,
 )
@@ -34,7 +35,6 @@ from ganger.domain.kube.phrase import Audience, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import parse_period
-from ganger.interpreting.describing.rejection_reasons import attempt_likeness, general_words
 from ganger.interpreting.findings.finding import Outlook
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.waiting.overview import CheckTimeLimit
@@ -59,17 +59,9 @@ class FoldedWait(NamedTuple):
     since: str
 
 
-class _Wait(NamedTuple):
-    """The rejections that one gang has in a wait."""
-
+class _Explained(NamedTuple):
+    rejection: LoggedRejection
     cause: RejectionCause
-    rejections: list[LoggedRejection]
-
-
-def _sign_of(rejection: LoggedRejection) -> RefusalSign:
-    attempt = rejection.attempt
-    words = general_words(rejection.message) if attempt is None else attempt_likeness(attempt)
-    return RefusalSign(rejection.gang, rejection.at, (rejection.reasons, words))
 
 
 class WaitExaminer:
@@ -100,8 +92,8 @@ class WaitExaminer:
 
     def causes_of(self, rejections: Sequence[LoggedRejection]) -> dict[int, RejectionCause]:
         """Return the causes by the positions of `rejections`. A rejection that was not examined has none."""
-        waits = self._waits_of(rejections, until=0)
-        return {rejection.position: wait.cause for wait in waits for rejection in wait.rejections}
+        waits = self._waits_of(rejections, until=None)
+        return {each.rejection.position: each.cause for wait in waits for each in wait}
 
     def newest_waits(self, wanted: RejectionFilter, *, before: int, until: int) -> Iterator[FoldedWait]:
         """Yield each wait whose last wanted rejection up to `until` precedes `before`, the newest first.
@@ -119,17 +111,18 @@ class WaitExaminer:
         while part := list(islice(remaining, _WAITS_AT_ONCE)):
             unknown = [each for each in part if each.position not in folded]
             for wait in self._waits_of(unknown, min(until, period.last)):
-                skipped.update(each.position for each in wait.rejections)
+                skipped.update(each.rejection.position for each in wait)
+                causes = {each.rejection.position: each.cause for each in wait}
                 shown = [
                     each
-                    for each in filter_rejections(wait.rejections, wanted)
+                    for each in filter_rejections((each.rejection for each in wait), wanted)
                     if each.position in in_scope and each.stood_in(period.after, period.last)
                 ]
-                if shown and is_wanted_cause(wait.cause, wanted):
+                if shown and is_wanted_cause(wait[0].cause, wanted):
                     last = shown[-1]
                     skipped.remove(last.position)
                     folded[last.position] = FoldedWait(
-                        to_item(last, wait.cause), len(shown), rfc3339_micro(shown[0].at)
+                        to_item(last, causes[last.position]), len(shown), rfc3339_micro(shown[0].at)
                     )
             for rejection in part:
                 if rejection.position not in skipped:
@@ -163,31 +156,31 @@ class WaitExaminer:
         self.notes.add(LATE_NOTE)
         return False
 
-    def _waits_of(self, rejections: Sequence[LoggedRejection], until: int) -> list[_Wait]:
-        """Return the waits around `rejections`. A wait also has its later rejections, up to `until`."""
+    def _waits_of(self, rejections: Sequence[LoggedRejection], until: int | None) -> list[list[_Explained]]:
+        """Return the whole waits around `rejections` up to `until`; without it, as much as these need."""
         allowed = [each for each in rejections if self._is_allowed(each.gang)]
         if not allowed:
             return []
         allowed.sort(key=attrgetter("position"), reverse=True)
         times: list[Sequence[Stretch]] = []
-        examinations: dict[int, Examination] = {}
+        examinations: dict[int, ExaminedGang] = {}
         for batch in self._in_batches(self._stretches_by_urgency(allowed, until, times)):
             examinations.update(self._examine(batch))
         waits = [wait for stretches in times for wait in self._join_into_waits(stretches, examinations)]
         asked = {each.position for each in rejections}
-        for wait in waits:
-            if any(each.position in asked for each in wait.rejections):
-                self.codes.add(wait.cause.code)
+        self.codes.update(
+            each.cause.code for wait in waits for each in wait if each.rejection.position in asked
+        )
         return waits
 
     def _stretches_by_urgency(
-        self, newest_first: Sequence[LoggedRejection], until: int, times: list[Sequence[Stretch]]
+        self, newest_first: Sequence[LoggedRejection], until: int | None, times: list[Sequence[Stretch]]
     ) -> Iterator[Stretch]:
-        """Yield the stretches of some rejections, and then the other stretches of their pending times.
+        """Yield the stretches of some rejections, and with `until` the rest of their pending times.
 
         Each pending time is added to `times` when it is read.
         """
-        reader = PendingTimes(self._cluster, max(newest_first[0].position, until))
+        reader = PendingTimes(self._cluster, max(newest_first[0].position, until or 0))
         by_position: dict[int, Stretch] = {}
         yielded: set[Stretch] = set()
         for rejection in newest_first:
@@ -198,7 +191,8 @@ class WaitExaminer:
             if stretch is not None and stretch not in yielded:
                 yielded.add(stretch)
                 yield stretch
-        yield from (each for stretches in times for each in reversed(stretches) if each not in yielded)
+        if until is not None:
+            yield from (each for stretches in times for each in reversed(stretches) if each not in yielded)
 
     def _in_batches(self, stretches: Iterator[Stretch]) -> Iterator[list[Stretch]]:
         """Yield growing batches. At the pace of the last batch, each takes at most half of the time left."""
@@ -217,43 +211,56 @@ class WaitExaminer:
                 size = max(1, int(size * left / (2 * spent)))
             before = left
 
-    def _examine(self, batch: Iterable[Stretch]) -> Iterator[tuple[int, Examination]]:
+    def _examine(self, batch: Iterable[Stretch]) -> Iterator[tuple[int, ExaminedGang]]:
         """Yield the position of each rejection with the examination that explains it, while there is time."""
         steps = [(each, stretch) for stretch in batch for each in stretch.rejections]
         steps.sort(key=lambda step: step[0].position)
         known: defaultdict[Stretch, KnownReasons] = defaultdict(KnownReasons)
-        latest: dict[Stretch, Examination] = {}
+        latest: dict[Stretch, ExaminedGang] = {}
         for rejection, stretch in steps:
-            follows_placement = stretch in latest and rejection.position in stretch.after_placement
-            if follows_placement and latest[stretch].outlook is not Outlook.WAITING:
-                known.pop(stretch, None)  # what kept such Pods from the nodes has ended
             if not self._may_ask_why(rejection.gang):
                 continue
-            sign = _sign_of(rejection)
+            sign = RefusalSign(rejection.gang, rejection.at, reasons_of(rejection))
+            if stretch in latest and self._is_outdated(latest[stretch].found, rejection, stretch):
+                known.pop(stretch, None)
             if not known[stretch].explains(sign):
-                found = self._examine_if_possible(rejection)
-                if found is None:
-                    del known[stretch]
+                examined = self._examine_if_possible(rejection)
+                if examined is None:
+                    known.pop(stretch)
+                    latest.pop(stretch, None)
                     continue
-                latest[stretch] = found
-                known[stretch].add(sign, found.cause_key, needs_change=found.needs_change)
+                latest[stretch] = examined
+                known[stretch].add(sign, examined.found.cause_key, needs_change=examined.found.needs_change)
             yield rejection.position, latest[stretch]
 
-    def _examine_if_possible(self, rejection: LoggedRejection) -> Examination | None:
+    def _is_outdated(self, found: Examination, rejection: LoggedRejection, stretch: Stretch) -> bool:
+        if rejection.position in stretch.after_placement and found.outlook is not Outlook.WAITING:
+            return True  # what kept such Pods from the nodes has ended
+        with left_out_if_unreadable():
+            has_no_time = found.exposure.reach is not Reach.NONE and not self._has_time()
+            return has_no_time or self._past.have_others_outdated(found, rejection)
+        return True
+
+    def _examine_if_possible(self, rejection: LoggedRejection) -> ExaminedGang | None:
         if self._has_time():
             with left_out_if_unreadable():
                 return self._past.examine(rejection)
         return None
 
     def _join_into_waits(
-        self, stretches: Iterable[Stretch], examinations: Mapping[int, Examination]
-    ) -> Iterator[_Wait]:
-        """Yield the waits of a pending time. Each has the cause of its first examined rejection."""
+        self, stretches: Iterable[Stretch], examinations: Mapping[int, ExaminedGang]
+    ) -> Iterator[list[_Explained]]:
+        """Yield for each gang of a pending time its rejections in a row that have one cause and outlook."""
+
+        def key_of(rejection: LoggedRejection) -> Hashable:
+            found = examinations[rejection.position].found
+            return found.code, found.cause_key
+
+        def explained(rejection: LoggedRejection) -> _Explained:
+            audience = Audience(rejection.namespace, self._sees)
+            return _Explained(rejection, examinations[rejection.position].render_for(audience))
+
         examined = (each for part in stretches for each in part.rejections if each.position in examinations)
-        for _, in_a_row in groupby(examined, key=lambda each: examinations[each.position].cause_key):
-            rejections = list(in_a_row)
-            first = rejections[0]
-            cause = examinations[first.position].render_for(Audience(first.namespace, self._sees))
-            rejections.sort(key=attrgetter("gang"))
-            for _, of_gang in groupby(rejections, key=attrgetter("gang")):
-                yield _Wait(cause, list(of_gang))
+        for _, in_a_row in groupby(examined, key=key_of):
+            for _, of_gang in groupby(sorted(in_a_row, key=attrgetter("gang")), key=attrgetter("gang")):
+                yield list(map(explained, of_gang))

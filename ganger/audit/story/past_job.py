@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from ganger.audit.periods.examination import as_its_attempt_saw_it, case_in, key_of_cause
 from ganger.audit.periods.periods import JobPeriods, periods_of_job
-from ganger.audit.reexamination import KnownReasons, RefusalSign, WaitTurns
+from ganger.audit.periods.turns import KnownReasons, RefusalSign, WaitTurns
 from ganger.audit.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
 from ganger.audit.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.audit.story.steps import StoryStep, UnrefusedWait, build_steps
@@ -244,7 +244,7 @@ class PastJob:
         )
 
     def cause_of(self, run: EventRun) -> Finding | None:
-        """Return the finding that blocked the job at these events, by the rule of `reexamination.py`."""
+        """Return the finding that blocked the job at these events, by the rule of `periods/turns.py`."""
         sign = RefusalSign(run.objects[0][0], run.first.at, run.similarity_key)
         known = self._causes.get(sign.reasons)
         if len(self._moments) >= MAX_MOMENTS:

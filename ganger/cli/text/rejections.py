@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from msgspec import UNSET, to_builtins
+from msgspec import UNSET, structs, to_builtins
 from msgspec.structs import asdict
 from rich.text import Text
 
@@ -171,14 +171,14 @@ def _describe_reasons(rejection: Rejection) -> str:
 
 
 def _cause_captions(rejections: Iterable[Rejection]) -> Iterator[list[Cell]]:
-    """Yield the lines below each row. The later rejections of a wait refer to its first row."""
+    """Yield the lines below each row. A cause whose words were shown already refers to that row."""
     first_rows: dict[RejectionCause, int] = {}
     for each in rejections:
-        if each.cause and each.cause in first_rows:
-            yield [(f"same cause as at position {first_rows[each.cause]}", FAINT)]
-            continue
         if each.cause:
-            first_rows[each.cause] = each.position
+            first = first_rows.setdefault(structs.replace(each.cause, position=0), each.position)
+            if first != each.position:
+                yield [(f"same cause as at position {first}", FAINT)]
+                continue
         yield [line for line in (_describe_cause(each), _further_fact(each)) if line]
 
 

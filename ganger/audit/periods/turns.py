@@ -1,18 +1,14 @@
-"""Decides when a job's wait is examined again. Stories, rejections and `changes` all follow this rule.
+"""Finds the turns of a wait that need no State: the events after which its cause may be another.
 
-A wait is examined at its beginning. It is examined again only
+1. The job's shape changes: a Pod is unlike the earlier Pods, a group's members change, or a spec is edited.
+2. The cluster changes in a way that concerns the job (`JobNeeds`).
+3. A rejection has new reasons (`KnownReasons`). Other figures and names are no other reasons.
 
-1. if the shape changes: a Pod is unlike the earlier Pods, a group's members change, or a spec is edited;
-2. if the reasons change. Other figures and names are no other reasons;
-3. after a change of the cluster that concerns the job (`JobNeeds`).
-
-The first and the third are *turns* of the wait. `WaitTurns` finds them without a State, and `KnownReasons`
-applies the second between two turns. `times_to_examine` is for callers that know only the times of a wait.
+`exposure.py` has the turns that other jobs cause.
 """
 
 from bisect import bisect
-from collections import defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from operator import itemgetter
@@ -25,7 +21,7 @@ from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.objects import Group, Pod, SchedulingSpec
+from ganger.domain.objects import SchedulingSpec
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
@@ -33,9 +29,8 @@ from ganger.history.history import MAX_PAUSE_US
 from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.interpreting.describing.rejection_reasons import attempt_likeness, general_words
-from ganger.interpreting.findings.changes import Change, Operation
+from ganger.interpreting.findings.changes import Change
 from ganger.store.chain import StoredEvent
-from ganger.why.case.case import Case
 
 
 def pod_likeness(spec: SchedulingSpec) -> Hashable:
@@ -80,21 +75,6 @@ def _may_select(shape: PodShape, labels: Mapping[str, str]) -> bool:
     if not may_meet(equals_requirement(key, value) for key, value in shape.node_selector):
         return False
     return shape.required is None or any(may_meet(term.labels) for term in shape.required)
-
-
-def needs_of_job(case: Case) -> JobNeeds:
-    """Return the needs of a job at any stage. They name no shapes, since other Pods may still be created."""
-    job = case.job
-    records: tuple[Group | Pod, ...] = (*job.groups, *{pod.spec.shape: pod for pod in job.pods}.values())
-    own = [*case.manifests_at([each.manifest for each in records]).values()]
-    own += (part.manifest for part in job.parts if part.manifest)
-    rules = canonical_json(own), case.cached_for_all_jobs(_cluster_wide_objects)
-    return JobNeeds(case.ref.namespace, rules, has_claims=case.state.has_claims(job.pods))
-
-
-def _cluster_wide_objects(case: Case) -> bytes:
-    kinds = case.state.read_objects.values()
-    return canonical_json([each.manifest for kind in kinds for key, each in kind.items() if "/" not in key])
 
 
 class WaitTurns:
@@ -149,8 +129,10 @@ class _JobShape:
             case ev.PodAdded():
                 return self._add_pod(payload.object) or payload.group is not None
             case ev.PodUpdated(object=msgspec.Raw() as manifest):
-                return self._add_pod(manifest)
-            case ev.PodDeleted():
+                return self._add_pod(manifest) or (payload.group is not None and payload.node is not None)
+            case ev.PodUpdated():
+                return payload.group is not None and (payload.node, payload.deletion) != (None, None)
+            case ev.PodDeleted() | ev.PodEvicted():
                 return payload.group is not None
             case ev.Added(object=manifest) | ev.Updated(object=msgspec.Raw() as manifest):
                 return self._set_spec(ev.kind_of(payload), payload.key, manifest)
@@ -228,26 +210,3 @@ class KnownReasons:
             self._reasons.add(examined.reasons)
         self._cause_key = cause_key
         self._examined = examined
-
-
-class TimeToExamine(NamedTuple):
-    """A part of a wait. If it begins with `changes`, it is examined only if one concerns the job."""
-
-    begin: int
-    end: int
-    changes: Sequence[Change] = ()
-
-
-def times_to_examine(
-    begin: int, end: int, own_changes: Iterable[int], operations: Iterable[Operation]
-) -> Iterator[TimeToExamine]:
-    """Yield the parts of a wait. `own_changes` are the times at which its shape or its reasons changed."""
-    yield TimeToExamine(begin, end)
-    yield from (TimeToExamine(at, end) for at in own_changes if begin < at < end)
-    for operation in operations:
-        by_end = defaultdict(list)
-        for change in operation.changes:
-            if begin < change.at < end:
-                by_end[min(change.taken_back or end, end)].append(change)
-        for over, changes in by_end.items():
-            yield TimeToExamine(changes[-1].at, over, changes)
