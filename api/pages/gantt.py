@@ -17,9 +17,17 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
-from ganger.history.attempts import SCHEDULED, first_scheduled_moment_after
+from ganger.history.attempts import SCHEDULED, first_scheduled_moment_in
+from ganger.history.namesakes import span_of_name
 from ganger.history.node_users import NodesHeld
-from ganger.history.timeline import DAY, MIN_POINTS, TimeWindow, build_timeline, window_from_log_start_to_now
+from ganger.history.timeline import (
+    DAY,
+    MIN_POINTS,
+    TimeWindow,
+    build_timeline,
+    last_moment,
+    window_from_log_start_to_now,
+)
 from ganger.history.times.moments import Moment
 from ganger.interpreting.gpus.cards import to_card_count
 from ganger.report.finished_jobs import jobs_with_longest_waits
@@ -49,7 +57,11 @@ def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanatio
     target = answer.object
     about = kind_named(target.kind), target.subject.partition("/")[2]
     if answer.entity is not None:
-        until = first_scheduled_moment_after(cluster, Ref.parse(target.subject), after=page.position)
+        ref = Ref.parse(target.subject)
+        span = span_of_name(cluster, ref, page.position)
+        until = first_scheduled_moment_in(cluster, ref, span._replace(after=page.position))
+        if until is None and span.until is not None:
+            until = last_moment(cluster, *about, span)
     elif answer.before is not None and answer.since is not None:  # it is deleted
         until = Moment(page.position, parse_rfc3339(answer.since))
     else:

@@ -261,7 +261,11 @@ def _render_job_page(
     parts = [partial(page.render_slow_part, "help.html", search_remedies)] if has_help else []
     parts += [
         partial(
-            render_timeline_part, request, served, page, partial(job_wait_chart_data, Excerpt(cluster, job))
+            render_timeline_part,
+            request,
+            served,
+            page,
+            partial(job_wait_chart_data, Excerpt(cluster, job), page.position),
         )
     ]
     parts += (
@@ -319,7 +323,11 @@ def _render_object_page(
     if is_gang:
         parts.append(
             partial(
-                render_timeline_part, request, served, page, partial(gang_timeline_of, cluster, kind, key)
+                render_timeline_part,
+                request,
+                served,
+                page,
+                partial(gang_timeline_of, cluster, kind, key, page.position),
             )
         )
     if is_gang or waits:

@@ -15,6 +15,7 @@ from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.history.namesakes import NameSpan
 from ganger.history.selection import can_be_scheduled, object_events
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
@@ -71,9 +72,9 @@ def _attempts_among(steps: Iterable[LoggedRejection | StoredEvent]) -> Iterator[
             yield AttemptInTime(position=step.position, time=rfc3339_micro(step.at), outcome=outcome)
 
 
-def first_scheduled_moment_after(cluster: Cluster, ref: Ref, *, after: int) -> Moment | None:
-    """Return the moment at which an object was first scheduled after a position; None if it was not."""
-    for attempt in attempts_of(cluster, ref, after=after):
+def first_scheduled_moment_in(cluster: Cluster, ref: Ref, span: NameSpan) -> Moment | None:
+    """Return the moment at which an object was first scheduled in a span; None if it was not."""
+    for attempt in attempts_of(cluster, ref, after=span.after, until=span.until):
         if attempt.outcome == SCHEDULED:
             return Moment(attempt.position, parse_rfc3339(attempt.time))
     return None

@@ -73,7 +73,8 @@ class Excerpt:
                     }
                 )
             )
-        lives = split_history_by_uid(events, log_subject_of_job(self.ref))
+        is_simulated_job = self.kind is None and not self.cluster.is_observed
+        lives = split_history_by_uid(events, log_subject_of_job(self.ref), is_simulated_job=is_simulated_job)
         if self.declared_waits:
             from ganger.history.declared_waits import with_declared_waits
 

@@ -34,14 +34,18 @@ class ObjectLife:
     events_of_job: set[StoredEvent] = field(default_factory=set)
 
 
-def split_history_by_uid(events: Iterable[StoredEvent], subject: str) -> list[ObjectLife]:
+def split_history_by_uid(
+    events: Iterable[StoredEvent], subject: str, *, is_simulated_job: bool = False
+) -> list[ObjectLife]:
     """Split the events of a reused name into one ObjectLife for each object that had it, oldest first.
 
     After a deletion, the next creation starts a new object, even that of a member Pod created before its
     group. A Pod's later events stay with the object under which it was created, bound or adopted.
+    A simulated job has no object of its own, so it is deleted with the last of its Pods and groups.
     """
     lives = [ObjectLife()]
     life_of_pod: dict[str, ObjectLife] = {}
+    members: set[str] = set()
     for stored in events:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         metadata, life = _metadata_if_creation_event(payload, subject), lives[-1]
@@ -66,8 +70,23 @@ def split_history_by_uid(events: Iterable[StoredEvent], subject: str) -> list[Ob
             and _subject_of(payload) == subject
         ):
             life.deletion, life.uid = stored, payload.uid
+        if is_simulated_job and _removes_last_member(members, payload):
+            life.deletion = stored
         life.events.append(stored)
     return [life for life in lives if life.events]
+
+
+def _removes_last_member(members: set[str], payload: ev.Payload) -> bool:
+    """Update the subjects of the Pods and groups that exist."""
+    match payload:
+        case ev.PodAdded() | ev.PodGroupAdded() | ev.CompositePodGroupAdded():
+            members.add(_subject_of(payload))
+        case ev.PodDeleted() | ev.PodGroupDeleted() | ev.CompositePodGroupDeleted():
+            members.discard(_subject_of(payload))
+            return not members
+        case _:
+            pass
+    return False
 
 
 def log_subject_of_job(job: Ref) -> str:

@@ -29,7 +29,7 @@ from ganger.history.followed_pods import (
 )
 from ganger.history.gaps import gaps_between, has_lost_pods
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods_named_after
-from ganger.history.lives import descendant_group_events, log_subject_of_job
+from ganger.history.lives import descendant_group_events, log_subject_of_job, split_history_by_uid
 from ganger.history.preemptors import find_preemptor
 from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
@@ -313,7 +313,7 @@ class _StopReader:
     def _merge(self) -> tuple[JobLife, JobStops]:
         if not self._is_dump:
             self._read_events(self._calm_pods)
-        events = decode_in_order(self._stored.values())
+        events = self._events_of_newest()
         objects = _logged_objects(events)
         own = self._own_uids(objects)
         created = min(
@@ -337,6 +337,13 @@ class _StopReader:
         stops = tuple(life.stops_with_run_times(seen_since, is_complete=merged.is_complete))
         return life, replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, lives))
 
+    def _events_of_newest(self) -> list[ev.Event]:
+        """Return the read events, except those of an earlier simulated job, whose uid is the same."""
+        stored = sorted(self._stored.values())
+        if stored and self._state.observed is None and self._job.ref.kind not in (POD.name, *_GROUP_KINDS):
+            stored = split_history_by_uid(stored, self._subject, is_simulated_job=True)[-1].events
+        return decode_in_order(stored)
+
     def _events_of_parts(
         self, events: Sequence[ev.Event], lives: Iterable[PodLife], own: set[str]
     ) -> Iterator[ev.Event]:
@@ -346,7 +353,7 @@ class _StopReader:
         groups = {f"{POD_GROUP.name}/{each.group}" for each in lives if each.group}
         if groups - self._group_subjects:
             self._read_events(groups - self._group_subjects)
-            events = decode_in_order(self._stored.values())
+            events = self._events_of_newest()
         for event in events:
             if not isinstance(event.payload, ev.ObjectObserved | ev.ObjectGone) or event.payload.uid in own:
                 yield event

@@ -25,10 +25,12 @@ from ganger.history.attempts import SCHEDULED, AttemptInTime, attempts_of
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.gaps import gap_notes
 from ganger.history.lookup.find import with_date_of_cut
+from ganger.history.namesakes import NameSpan, span_of_name
 from ganger.history.node_users import NodesHeld, attempts_and_node_users_of
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.history.times.present import default_period_end, present_time, stopped_recorder_notes
 from ganger.interpreting.describing.contention import wait_start_time
+from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import MAX_POSITION
 from ganger.store.skipped_damage import skip_or_raise, skipping_damage
@@ -234,20 +236,32 @@ def resolve_logged_kind_and_key(cluster: Cluster, kind: Kind, key: str) -> tuple
 def lifetime_bounds(
     cluster: Cluster, kind: Kind, key: str, since: Moment | None, until: Moment | None
 ) -> tuple[Moment, Moment | None]:
-    """Default `since` and `until` to an object's first and last event; `until` stays None if it waits."""
-    subject = f"{kind.name}/{key}"
+    """Default `since` and `until` to the first and last event of the object that has the name at `until`."""
+    span = span_of_name(cluster, Ref.parse(f"{kind.name}/{key}"), None if until is None else until.position)
+    return since or _first_moment(cluster, kind, key, span), until or last_moment(cluster, kind, key, span)
+
+
+def _first_moment(cluster: Cluster, kind: Kind, key: str, span: NameSpan) -> Moment:
+    (first,) = cluster.log.history(f"{kind.name}/{key}", after=span.after, limit=1)
+    return _moment_with_state(cluster, first)
+
+
+def last_moment(cluster: Cluster, kind: Kind, key: str, span: NameSpan) -> Moment | None:
+    """Return the moment of an object's last event; None if it still waits."""
+    with cluster.lock:
+        cluster.refresh()
+        record = record_of(cluster.state, kind.name, key) if span.until is None else None
+        if isinstance(record, Pod | Group) and wait_start_time(cluster.state, record) is not None:
+            return None
+        until = span.until or cluster.state.position
+    (last,) = cluster.log.history(f"{kind.name}/{key}", until=until, limit=1, newest_first=True)
+    return _moment_with_state(cluster, last)
+
+
+def _moment_with_state(cluster: Cluster, event: StoredEvent) -> Moment:
+    """Events before the start of a pruned log are carried: the log has no State for them."""
     base = cluster.log.head_before_start()
-    oldest = Moment(base.position, base.at)  # older events are carried: the log has no State for them
-    (first,) = cluster.log.history(subject, limit=1)
-    if until is None:
-        with cluster.lock:
-            cluster.refresh()
-            record = record_of(cluster.state, kind.name, key)
-            waits = isinstance(record, Pod | Group) and wait_start_time(cluster.state, record) is not None
-        if not waits:
-            (last,) = cluster.log.history(subject, limit=1, newest_first=True)
-            until = max(oldest, Moment(last.position, last.at))
-    return since or max(oldest, Moment(first.position, first.at)), until
+    return max(Moment(base.position, base.at), Moment(event.position, event.at))
 
 
 def _bounds_of_job(
@@ -449,11 +463,15 @@ def chart_window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
     return _window_with_end_margin(possible.begin, cluster.log.head().at, possible)
 
 
-def gang_timeline_of(cluster: Cluster, kind: Kind, key: str, possible: TimeWindow) -> GangTimeline:
-    """Return a gang's creation time, attempts and chart window. Raises NotFound if it never existed."""
+def gang_timeline_of(
+    cluster: Cluster, kind: Kind, key: str, position: int, possible: TimeWindow
+) -> GangTimeline:
+    """Return the creation time, attempts and chart window of the gang at a position. Raises NotFound."""
     kind, key = resolve_logged_kind_and_key(cluster, kind, key)
-    first, last = lifetime_bounds(cluster, kind, key, None, None)
-    attempts = attempts_of(cluster, Ref.parse(f"{kind.name}/{key}"))
+    gang = Ref.parse(f"{kind.name}/{key}")
+    span = span_of_name(cluster, gang, position)
+    first, last = _first_moment(cluster, kind, key, span), last_moment(cluster, kind, key, span)
+    attempts = attempts_of(cluster, gang, after=span.after, until=span.until)
     if last is None:
         end = cluster.log.head().at
     elif attempts and attempts[-1].outcome == SCHEDULED:

@@ -29,6 +29,7 @@ from ganger.interpreting.workloads.lives.demand import (
 from ganger.interpreting.workloads.lives.ending import Ending
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.interpreting.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
+from ganger.interpreting.workloads.lives.trees import GroupMinimum
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_gpus import ALL_STAGES, PLACED, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
@@ -143,6 +144,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     looks: int = 0
     """How often `job_life` was asked for its first start."""
     demands: tuple[DatedDemand, ...] = ()
+    minimums: list[GroupMinimum] = []
     signs: tuple[StopSign, ...] = ()
     """The signs about the whole job."""
     deleted_pods: list[TrackedPod] = []
@@ -182,6 +184,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             ONE_POD_IS_ENOUGH if self.is_old_service and is_first_start else self.demands,
             stops,
             created=self.life.created,
+            minimums=self.minimums,
             reported=self.reported,
             ran=ran,
             started_by=self.life.started,

@@ -20,6 +20,7 @@ from ganger.interpreting.workloads.jobs.lasting_kinds import is_service
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata, OwnerRef
 from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS, QUEUED_KINDS
+from ganger.interpreting.workloads.lives.trees import minimums_of
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex
@@ -85,6 +86,8 @@ class TrackedParts:
         self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=is_update)
         root = group if group.parent is None else root_group_of(state, group) or group
         if (above := self._filing.job_of.get(root.subject)) is not None:
+            groups = [group] if is_update else state.forest.tree(group).groups()
+            above.minimums += minimums_of(groups, self._pods.seen.at)
             is_alone = root.kind == POD_GROUP
             above.parts[root.subject].needs = (
                 root.min_count if is_alone else min_pods_of_tree(state.forest.tree(root))

@@ -9,6 +9,7 @@ import msgspec
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind
 
 if TYPE_CHECKING:  # a command that asks a server has no State
+    from ganger.domain.objects import Group
     from ganger.domain.state.state import State
     from ganger.interpreting.describing.figures import Quorum
 
@@ -102,5 +103,23 @@ def _group_row_values_by_key(
             lane = Lane.GATED.value
         elif entity is None and binding and not binding.isdisjoint(state.leaf_group_keys(kind.name, key)):
             lane = BINDING
-        facts[key] = pod_group_row_values(build_quorum(question, group), verdict, lane)
+        status: str = verdict
+        if verdict is VerdictKind.SCHEDULED:
+            status = _status_below_minimum(state, group, ended or Counter()) or verdict
+        facts[key] = pod_group_row_values(build_quorum(question, group), status, lane)
     return facts
+
+
+def _status_below_minimum(state: "State", group: "Group", ended: Counter[str | None]) -> str | None:
+    """Return the status of a gang that has no pending Pod; None if it has its minimum."""
+    from ganger.interpreting.describing.figures import VerdictKind
+
+    counts = state.member_counts()
+    bound = state.bound_pods_below(group.kind, group.key)
+    staying = Counter(pod.group for pod in bound if pod.deletion is None)
+    if state.forest.tree(group).has_minimum(lambda leaf: staying[leaf] + counts.succeeded(leaf)):
+        return None
+    if bound:
+        return VerdictKind.PARTLY_SCHEDULED
+    leaves = state.leaf_group_keys(group.kind, group.key)
+    return "Failed" if any(ended[leaf] > counts.succeeded(leaf) for leaf in leaves) else VerdictKind.GATED

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -27,6 +28,8 @@ class OutcomeDifference(WhatIfPart, frozen=True, kw_only=True):
     entity: str
     without: EntityOutcome | None
     changed: EntityOutcome | None = msgspec.field(name="with")
+    superseded: str | UnsetType = UNSET
+    """If a later object has taken its name: when that was created, in RFC 3339."""
 
 
 class JobDifference(WhatIfPart, frozen=True, kw_only=True):
@@ -52,6 +55,11 @@ class JobDifference(WhatIfPart, frozen=True, kw_only=True):
     start_shift_us: int | None = None
     """How much later the job starts with the change, in microseconds; negative if it starts earlier. For
     Pods without a group, it is the largest shift. None unless the job starts in both forks."""
+    superseded: str | UnsetType = UNSET
+    """If a later job has taken its name: when that was created, in RFC 3339."""
+
+    def includes(self, difference: OutcomeDifference) -> bool:
+        return difference.entity in self.entities and difference.superseded == self.superseded
 
 
 def map_entities_to_jobs(entities: Collection[str], forks: Sequence[Fork]) -> dict[str, str]:
@@ -74,16 +82,16 @@ def summarize_effects_by_job(
     ended: Collection[str],
 ) -> Iterator[JobDifference]:
     """Group `differences` by job, in the order of their names. `ended` has the Pods of jobs that fail."""
-    by_job: dict[str, list[OutcomeDifference]] = {}
+    by_job: dict[tuple[str, str], list[OutcomeDifference]] = {}
     for each in differences:
-        by_job.setdefault(job_of[each.entity], []).append(each)
+        by_job.setdefault((job_of[each.entity], each.superseded or ""), []).append(each)
     drained = Counter(each.job for each in evicted)
     failed = {each.job for each in evicted if each.pod in ended}
     lost = Counter(each.job for each in evicted if not each.replaced or each.job in failed)
     displaced = [each for each in waiting.waiting_subjects_except(()) if job_of.get(each) in drained]
     causes = waiting.group_by_cause(displaced, job_of, merge=False)
     because = {job: each.because for each in causes for job in each.jobs}
-    for job, of_job in sorted(by_job.items()):
+    for (job, superseded), of_job in sorted(by_job.items()):
         before = [each.without for each in of_job if each.without]
         after = [each.changed for each in of_job if each.changed and job not in failed]
         old = {pod: node for each in before for pod, node in each.nodes.items()}
@@ -99,6 +107,7 @@ def summarize_effects_by_job(
             waiting=_unbound_pod_count(after),
             because=None if job in failed else because.get(job),
             start_shift_us=_start_shift_us(of_job),
+            superseded=superseded or UNSET,
         )
 
 

@@ -7,7 +7,7 @@ also stops if its client leaves, unless the copy is to be saved.
 """
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import count
 from typing import Any, Final
 
@@ -145,12 +145,15 @@ def whatif(
     apply_policies(forks, nodes.drain, configured=changed if is_configured else None)
     until = None if span_us is None else start + span_us
 
+    for tracker in trackers:
+        tracker.replays_requests = True
     complete, recorded, damage = Simulation(parent, forks, drain, is_past_deadline).run(head, until)
     drained = drain.outcome(is_final=complete and until is None and damage is None) if nodes.drain else None
     compared = sorted(
         (trackers[0].waiting_or_touched_entities() | trackers[1].waiting_or_touched_entities()) - daemons
     )
-    differences = list(_outcome_differences(compared, *trackers))
+    differences = list(_outcome_differences(dict.fromkeys(compared), *trackers))
+    superseded = [each for each in trackers[1].superseded if each[0] not in daemons]
     if save is not None:
         save_fork(changed, save)
     if kueue and recorded:
@@ -163,7 +166,7 @@ def whatif(
         every=all_waiting,
         late=is_past_deadline,
     )
-    unaffected = waiting.waiting_subjects_except({each.entity for each in differences})
+    unaffected = waiting.waiting_subjects_except({each.entity for each in differences if not each.superseded})
     job_of = map_entities_to_jobs({*compared, *unaffected}, forks)
     ended = jobs_ended_for_good(differences, evicted := drained.evicted if drained else (), without)
     assumed = _assumptions(outcomes, differences, forks, has_later_admissions=bool(kueue and recorded))
@@ -174,7 +177,7 @@ def whatif(
         damaged_at=UNSET if damage is None else damage.position,
         changes=tuple(_describe_request_outcome(outcome) for outcome in outcomes),
         recorded=recorded,
-        compared=len(compared),
+        compared=len(compared) + len(superseded),
         differences=tuple(differences),
         below_minimum=tuple(gangs_dropped_below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
@@ -185,7 +188,9 @@ def whatif(
         unread_pods=_has_unread_namespaces(without.state),
         jobs=tuple(summarize_effects_by_job(differences, job_of, evicted, waiting, ended)),
         ended_for_good=tuple(sorted(set(ended.values()))),
-        compared_jobs=len({job_of[each] for each in compared}),
+        compared_jobs=len(
+            {job_of[each] for each in compared} | {(job_of[each], taken) for each, taken in superseded}
+        ),
         waiting_by_cause=tuple(waiting.group_by_cause(unaffected, job_of)),
         drain=drained,
         not_watched=(without.state.observed is not None and describe_gaps_at(parent, start)) or UNSET,
@@ -349,8 +354,12 @@ def _describe_request_outcome(outcome: RequestOutcome) -> str:
 
 
 def _outcome_differences(
-    entities: Iterable[str], without: OutcomeTracker, changed: OutcomeTracker
+    entities: Collection[str], without: OutcomeTracker, changed: OutcomeTracker
 ) -> Iterator[OutcomeDifference]:
+    for entity, taken in sorted(without.superseded.keys() | changed.superseded.keys()):
+        left, right = without.superseded.get((entity, taken)), changed.superseded.get((entity, taken))
+        if left != right and entity in entities:
+            yield OutcomeDifference(entity=entity, without=left, changed=right, superseded=taken)
     for entity in entities:
         left, right = without.outcome_of(entity), changed.outcome_of(entity)
         if left != right:

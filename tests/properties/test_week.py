@@ -59,7 +59,7 @@ def test_whatif_starts_the_rest_of_a_queued_job_whose_member_has_succeeded(tmp_p
     ("rule", "fault", "command", "fact"),
     [
         pytest.param(
-            "ganger.interpreting.workloads.lives.runs._end_of",
+            "ganger.interpreting.workloads.lives.counts._end_of",
             lambda pod, _stop_times: pod.ended if pod.has_succeeded else LATEST,
             "blame",
             "sizes of the last run and this run",

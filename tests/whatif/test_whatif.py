@@ -429,3 +429,22 @@ def test_no_verdict_on_what_a_real_cluster_gets_after_the_deadline(
     first, *others = result.submitted
     assert first.starts is not False
     assert [(job.starts, "deadline" in job.not_judged) for job in others] == [(None, True)] * 2
+
+
+def test_two_gangs_with_one_name_are_compared_apart(sqlite_store: Store) -> None:
+    gang = group("g", 1), pod("g-0", cpu="1", group="g")
+    live = Live(sqlite_store).apply(node("n1", cpu="1"), pod("holder", cpu="1")).wait(10)
+    before = str(live.position)
+    live.apply(*gang).wait(3600).delete("Pod/default/g-0", "PodGroup/default/g").wait(60)
+    live.apply(*gang).wait(600).delete("Pod/default/holder", grace=0).wait(10)
+
+    found = _whatif(live, _apply(node("n2", cpu="1")), at=before)
+
+    assert [(_describe(each.without), _describe(each.changed)) for each in found.differences] == [
+        ("Deleted 0/0", "Deleted 0/0 0s n2"),
+        ("Scheduled 1/1 600s n1", "Scheduled 1/1 0s n2"),
+    ]
+    assert [(bool(job.superseded), job.start_shift_us) for job in found.jobs] == [
+        (False, -600 * SECOND),
+        (True, None),
+    ]

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from msgspec import UnsetType
 from msgspec.structs import replace
 from rich.text import Text
 
@@ -19,7 +20,7 @@ from ganger.cli.text.whatif_headline import (
 )
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import COMPOSITE, POD_GROUP
 from ganger.interpreting.describing.figures import VerdictKind, format_subject
@@ -338,14 +339,14 @@ def _log_comparison_rows(recorded: ComparedWithLog | None) -> Iterator[tuple[str
 
 def _add_affected_jobs_table(page: TextLines, result: WhatIf) -> None:
     """Add a row for each affected job that is not drained. The largest shift of a start comes first."""
-    job_of = {entity: job for job in result.jobs for entity in job.entities}
+    job_of = {(entity, job.superseded): job for job in result.jobs for entity in job.entities}
     shifted = [job for job in largest_shift_first(result.jobs) if notable_shift_us(job) and not job.evicted]
-    shifts = {job.job: describe_start_shift(job) for job in shifted}
+    shifts = {_row_name(job.job, job.superseded): describe_start_shift(job) for job in shifted}
     by_job: dict[str, list[OutcomeDifference]] = {name: [] for name in shifts}
     for each in result.differences:
-        job = job_of.get(each.entity)
+        job = job_of.get((each.entity, each.superseded))
         if job is None or not job.evicted:
-            by_job.setdefault(job.job if job else each.entity, []).append(each)
+            by_job.setdefault(_row_name(job.job if job else each.entity, each.superseded), []).append(each)
     if not by_job:
         return
     cells = {name: _compared_outcome_cells(name, differences) for name, differences in by_job.items()}
@@ -368,9 +369,13 @@ def describe_start_shift(job: JobDifference) -> str:
     return f"{format_two_units(abs(shift))} {'earlier' if shift < 0 else 'later'}"
 
 
+def _row_name(subject: str, superseded: str | UnsetType) -> str:
+    return f"{subject} (before {rfc3339(parse_rfc3339(superseded))})" if superseded else subject
+
+
 def _compared_outcome_cells(job: str, differences: Sequence[OutcomeDifference]) -> tuple[Cell, Cell]:
     """Return the outcome of a job without and with the change."""
-    if len(differences) == 1 and differences[0].entity == job:
+    if len(differences) == 1 and _row_name(differences[0].entity, differences[0].superseded) == job:
         return _outcome_cell(differences[0].without), _outcome_cell(differences[0].changed)
     return (
         _pod_outcomes_cell([each.without for each in differences]),

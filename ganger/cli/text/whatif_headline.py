@@ -166,7 +166,7 @@ def _effects_on_current_jobs(result: WhatIf) -> Iterator[_Effect]:
         if all(job in others for job in own):
             others = [job for job in others if job not in own]
             yield _Effect(_admission_phrase(admission), admission.job or f"Workload/{admission.workload}")
-    yield from (_Effect(_job_phrase(job, result), job.job) for job in others)
+    yield from (_Effect(_job_phrase(job, result), _name_of(job)) for job in others)
     yield from (_Effect(_gated_gang_phrase(gang), gang.group) for gang in result.held if gang.affected)
 
 
@@ -175,7 +175,11 @@ def _shifts(jobs: Sequence[JobDifference]) -> Iterator[_Effect]:
     shift = notable_shift_us(jobs[0])
     span = ("up to " if len(jobs) > 1 else "") + format_two_units(abs(shift))
     phrase = f"let {{}} start {span} earlier" if shift < 0 else f"delay {{}} by {span}"
-    return (_Effect(phrase, job.job) for job in jobs)
+    return (_Effect(phrase, _name_of(job)) for job in jobs)
+
+
+def _name_of(job: JobDifference) -> str:
+    return f"an earlier {job.job}" if job.superseded else job.job
 
 
 def _job_phrase(job: JobDifference, result: WhatIf) -> str:
@@ -203,7 +207,7 @@ def _gated_gang_phrase(gang: HeldOutcome) -> str:
 
 
 def _is_preempted(job: JobDifference, result: WhatIf) -> bool:
-    outcomes = (each.changed for each in result.differences if each.entity in job.entities)
+    outcomes = (each.changed for each in result.differences if job.includes(each))
     return any(not victim.released for each in outcomes if each for victim in each.evicted)
 
 

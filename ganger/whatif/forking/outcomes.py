@@ -1,7 +1,7 @@
 """Tracks the starts, evictions and verdicts of groups and single Pods in a fork."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -13,6 +13,8 @@ from ganger.domain.events import (
     Event,
     NodeAdded,
     NodeDeleted,
+    PodAdded,
+    PodDeleted,
     PodEvicted,
     PodGroupAdded,
     PodGroupDeleted,
@@ -95,6 +97,11 @@ class OutcomeTracker:
         self._on_removed_nodes = defaultdict[str, dict[str, PodLife]](dict)
         self._evicted = defaultdict[str, list[Victim]](list)
         self._touched: set[str] = set()
+        self._deleted: dict[str, int] = {}
+        self.superseded: dict[tuple[str, str], EntityOutcome] = {}
+        """The outcomes of entities whose name another has taken, by that name and the time when it did."""
+        self.replays_requests = False
+        """Until then, an object that the change creates again is compared with the one that it replaces."""
         self._unexplained = dict(_unmodelled_refusal_reasons(fork.state))
         self._broken_rules: dict[str, str] = {}
         assumed = (pod for pod in fork.state.pods.values() if pod.assumed is not None)
@@ -118,6 +125,9 @@ class OutcomeTracker:
             verdict = explain(state, kind, key, now=now).verdict
         else:
             verdict = VerdictKind.GATED if pods else VerdictKind.DELETED
+        return self._outcome(entity, verdict, pods)
+
+    def _outcome(self, entity: str, verdict: VerdictKind, pods: Sequence[Pod]) -> EntityOutcome:
         bound = {pod.key: pod.node for pod in pods if pod.node is not None and pod.assumed is None}
         lives = self._waiting[entity].values()
         started = min((life.bound for life in lives if life.bound is not None), default=None)
@@ -161,10 +171,21 @@ class OutcomeTracker:
         self._broken_rules |= find_broken_rules(self._fork, state, (event.payload for event in events))
         for event in events:
             if (life := self._lives.apply(event)) is not None:
+                if isinstance(event.payload, PodAdded) and not _is_replacement(state, life, self._deleted):
+                    self._begin_entity(_entity_name(life.group, life.key), event.at)
                 self._file_under_entity(life)
             match event.payload:
-                case PodGroupAdded() | PodGroupUpdated() | PodGroupDeleted() as group:
-                    self._touched.add(_entity_name(group.key, ""))
+                case PodGroupAdded(key=key):
+                    if state.observed is not None and (group := state.groups.get(key)) and group.foreign:
+                        self._deleted.pop(_entity_name(key, ""), None)  # it comes and goes with its Pods
+                    self._begin_entity(_entity_name(key, ""), event.at)
+                case PodGroupUpdated(key=key):
+                    self._touched.add(_entity_name(key, ""))
+                case PodGroupDeleted(key=key):
+                    self._touched.add(_entity_name(key, ""))
+                    self._deleted[_entity_name(key, "")] = event.at
+                case PodDeleted(key=key):
+                    self._deleted[_entity_name(None, key)] = event.at
                 case NodeDeleted(key=node):
                     self._note_removed_node(state, node)
                 case NodeAdded(key=node):
@@ -179,6 +200,17 @@ class OutcomeTracker:
                     self._evicted[_entity_name(evicted.group, evicted.pod)].append(victim)
                 case _:
                     pass
+
+    def _begin_entity(self, entity: str, at: int) -> None:
+        """If a deleted entity has had the name, put its outcome aside."""
+        self._touched.add(entity)
+        if self._deleted.pop(entity, None) is None or not self.replays_requests:
+            return
+        self.superseded[entity, rfc3339_micro(at)] = self._outcome(entity, VerdictKind.DELETED, ())
+        for uid in self._waiting.pop(entity):
+            del self._entity_of[uid]
+        for by_entity in (self._evicted, self._on_removed_nodes, self._unexplained, self._broken_rules):
+            by_entity.pop(entity, None)
 
     def _file_under_entity(self, life: PodLife) -> None:
         """Note that a Pod waits or has changed. It can join its group after its creation."""
@@ -206,6 +238,12 @@ class OutcomeTracker:
 
     def _lives_of(self, pods: Iterable[Pod]) -> Iterator[PodLife]:
         return filter(None, (self._lives.life_of(pod.key) for pod in pods))
+
+
+def _is_replacement(state: State, life: PodLife, deleted: Mapping[str, int]) -> bool:
+    """Whether a new Pod continues a job. Without controllers, only a drain replaces a Pod, at once."""
+    at_once = deleted.get(_entity_name(life.group, life.key)) == life.created
+    return bool(life.owner) and (state.observed is not None or at_once)
 
 
 def _orphan_of(life: PodLife) -> Orphan:

@@ -24,6 +24,7 @@ from ganger.why.case.group_names import group_display_names
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.case.succeeded_group import describe_success, has_succeeded_earlier
 from ganger.why.case.warnings import current_warnings, warnings_after_start
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
@@ -35,6 +36,8 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
     """Build a job's Conclusions. Detail level 0 omits the wait history and Kueue's admission."""
     findings, started = remedied.findings, has_started(case, remedied.findings)
     analysis = analysis_without_pods(case) if case.unit is None else case.unit.analysis
+    if case.cached(has_succeeded_earlier):
+        analysis = _analysis_after_success(case, analysis)
     status, admission = status_of(case, analysis, findings), _kueue_admission(case)
     with_reported = with_reported_cause(case, findings)
     shown, prospect = shown_findings_and_prospect(case, findings)
@@ -61,6 +64,14 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
     )
 
 
+def _analysis_after_success(case: Case, analysis: Analysis) -> Analysis:
+    """Return the analysis of a group that waits for nothing, whatever the scheduling queue has of it."""
+    words = describe_success(case)
+    return Analysis(
+        object=analysis.object, at=analysis.at, verdict=VerdictKind.SCHEDULED, summary=words, note=words
+    )
+
+
 def _is_terminating_pod(case: Case) -> bool:
     pod = case.record
     return isinstance(pod, Pod) and pod.deletion is not None and pod.node is not None and not pod.terminal
@@ -78,7 +89,7 @@ def _wait_summary(
 
 
 def _wait_for_nodes(case: Case, status: SchedulingStatus) -> WaitSummary:
-    if case.record is None or is_finished_or_remote(case):
+    if case.record is None or is_finished_or_remote(case) or case.cached(has_succeeded_earlier):
         return WaitSummary()
     if status.verdict is VerdictKind.WAITING_ON_BINDING:
         return summarize_wait(case.cluster, case.state, case.record, has_nodes=True)

@@ -26,11 +26,14 @@ from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
+from ganger.why.case.succeeded_group import has_succeeded_earlier
 
 
 def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> SchedulingStatus:
     """Return the scheduling status: from the logged attempt, or from another scheduler's reports."""
     unit, status = case.unit, SchedulingStatus.from_analysis(analysis)
+    if case.cached(has_succeeded_earlier):
+        return status
     if elsewhere := first_finding_with_code(findings, Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE):
         return replace(status, notes=elsewhere.clauses, quorum=None)  # it lacks no Pods here
     if unit is None or unit.scheduling_state is SchedulingState.DONE:

@@ -31,6 +31,7 @@ from ganger.interpreting.workloads.read_scope import (
     scope_of,
 )
 from ganger.why.case.case import Case
+from ganger.why.case.succeeded_group import has_succeeded_earlier
 from ganger.why.checks.check import Check
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.outdated_pods import with_outdated_pods_remedy
@@ -60,6 +61,8 @@ class _Step(NamedTuple):
 
 def findings_of(case: Case) -> list[Finding]:
     """Run all checks, and return their findings, the headline first."""
+    if case.cached(has_succeeded_earlier):
+        return []
     run = _Run(case, run_stage_checks(case))
     findings = [each for stage in run.checks.values() for of_check in stage.values() for each in of_check]
     for step in _STEPS:

@@ -23,6 +23,7 @@ from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
 from ganger.why.case.failed_pods import has_failed_without_survivors
+from ganger.why.case.succeeded_group import has_succeeded_earlier
 from ganger.why.checks.common.job_parts import parsed_top_level_job
 from ganger.why.checks.common.node_health import is_node_lost
 
@@ -62,7 +63,9 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
 
 
 def _judge_by_end(case: Case, findings: Sequence[Finding]) -> _Start | None:
-    """Count a job or a Workload that has ended as started if it has succeeded."""
+    """Count a job, a group or a Workload that has ended as started if it has succeeded."""
+    if case.cached(has_succeeded_earlier):
+        return _Start.YES
     facts = parsed_top_level_job(case)
     if facts is not None and facts.has_ended:
         return _Start(facts.succeeded is not None)
@@ -116,6 +119,8 @@ def _judge_by_pods(case: Case, findings: Sequence[Finding]) -> _Start | None:
         return _Start(Stage.CREATION not in blocked)
     if blocked and not (job.needed or _is_sized_by_gang_minimum(case)):
         return _Start.NO
+    if job.pending and not job.bound:
+        return None  # a run is over with its last running Pod, however many have succeeded
     return _Start.YES if case.cached(enough_pods_run) else None
 
 

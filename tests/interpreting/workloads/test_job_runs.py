@@ -10,6 +10,7 @@ from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.interpreting.workloads.lives.runs import job_life, length_of
+from ganger.interpreting.workloads.lives.trees import GroupMinimum
 
 MINUTE = 60 * SECOND
 
@@ -93,3 +94,21 @@ def test_a_gang_runs_in_the_minutes_in_which_its_minimum_runs(spans, minimum):
     )
     most_at_once = max(sum(each.created <= at < each.ended for each in pods) for at in minutes)
     assert len(members_of(pods)) == most_at_once
+
+
+@given(
+    st.lists(st.tuples(st.sampled_from("xyz"), st.integers(0, 15), st.integers(1, 15)), max_size=9),
+    st.lists(st.integers(1, 2), min_size=3, max_size=3),
+    st.integers(1, 3),
+)
+def test_a_tree_runs_in_the_minutes_in_which_enough_groups_have_their_minimum(spans, sizes, groups):
+    pods = [pod(str(n), 0, at, at + run, group=group) for n, (group, at, run) in enumerate(spans)]
+    children = dict(zip("xyz", sizes, strict=True))
+    minimums = [GroupMinimum(0, f"PodGroup/{name}", "tree", size) for name, size in children.items()]
+    minimums.append(GroupMinimum(0, "tree", None, groups))
+    demand = DatedDemand(needs=sum(sorted(sizes)[:groups]), has_object=True, awaits_pods=True)
+    life = job_life(pods, [demand], created=0, minimums=minimums)
+    for at in range(0, 31 * MINUTE, MINUTE):
+        running = [each.group for each in pods if each.started <= at < each.ended]
+        runs = sum(running.count(name) >= size for name, size in children.items()) >= groups
+        assert [not each.is_wait for each in life.periods if each.since <= at < each.until] == [runs]

@@ -31,6 +31,7 @@ from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.follower import seen_time_in
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.interpreting.workloads.lives.runs import JobLife, job_life
+from ganger.interpreting.workloads.lives.trees import GroupMinimum, minimums_of
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 
 
@@ -49,6 +50,7 @@ class LoggedJob:
         reader_at: Callable[[int, str], JobReader | None],
     ) -> None:
         self.demands: tuple[DatedDemand, ...] = ()
+        self._minimums: list[GroupMinimum] = []
         self._subject = subject
         self._reader_at = reader_at
         self._parts: dict[str, PartLife] = {}
@@ -79,7 +81,15 @@ class LoggedJob:
         if created == LATEST:
             return JobLife((), None, None, stops, self.reported)
         ran = reported_start(self._parts.values())
-        return job_life(pods, self.demands, stops, created=created, reported=self.reported, ran=ran)
+        return job_life(
+            pods,
+            self.demands,
+            stops,
+            created=created,
+            minimums=self._minimums,
+            reported=self.reported,
+            ran=ran,
+        )
 
     @property
     def reported(self) -> Ending | None:
@@ -126,6 +136,7 @@ class LoggedJob:
         if change.object is not UNSET:
             group = read_group(change.object, ev.kind_of(change), arrival=0, created_us=0)
             self._groups[group.subject] = group
+            self._minimums += minimums_of([group], self._seen.at)
             part = self._find_or_add_part(group.subject, change.object, is_group=True)
             has_owner = bool(msgspec.json.decode(change.object)["metadata"].get("ownerReferences"))
             part.update_from_group(group, has_owner=has_owner, is_observed=self._is_observed)

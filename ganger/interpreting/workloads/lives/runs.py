@@ -15,8 +15,8 @@ Pod that went down in a stop counts only until that stop, however long it takes 
 
 import enum
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import groupby, pairwise, takewhile
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby, takewhile
 from typing import Final, NamedTuple
 
 import msgspec
@@ -24,10 +24,20 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.findings.stops import SLOW_END_US, Stop
+from ganger.interpreting.workloads.lives.counts import (
+    ACTIVE,
+    COUNTERS,
+    DEMAND,
+    SUCCEEDED,
+    TREE_SHORT,
+    TREE_UNBOUND,
+    count_changes,
+)
 from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
+from ganger.interpreting.workloads.lives.trees import GroupMinimum
 
 ONE_POD_IS_ENOUGH: Final = (DatedDemand(needs=1),)
 
@@ -35,9 +45,6 @@ _REACTION_US: Final = 60 * SECOND
 """A run that ends so soon after a stop has ended because of that stop."""
 _FIRST_PODS_US: Final = 2 * SECOND
 """Pods that were created so soon after their job have replaced no others."""
-
-_ACTIVE, _BOUND, _RUNNING, _SUCCEEDED, _VACANT, _DEMAND = _COUNTERS = range(6)
-"""A member is vacant from the end of its Pod until its replacement. `_DEMAND` is an index of the demands."""
 
 
 class Activity(enum.IntEnum):
@@ -218,6 +225,7 @@ def job_life(
     stops: Sequence[Stop] = (),
     *,
     created: int,
+    minimums: Sequence[GroupMinimum] = (),
     reported: Ending | None = None,
     ran: int | None = None,
     started_by: int | None = None,
@@ -229,72 +237,20 @@ def job_life(
     """
     if pods and pods[0].is_daemon:
         demands = ONE_POD_IS_ENOUGH
-    changes = _count_changes(pods, demands, stops, created)
+    if demands and demands[-1].has_controller:  # its own object says what it needs
+        minimums = ()
+    changes = count_changes(pods, demands, stops, minimums, created)
     if started_by is not None:
-        changes.setdefault(2 * max(started_by, created), [0] * len(_COUNTERS))
+        changes.setdefault(2 * max(started_by, created), [0] * len(COUNTERS))
     sweep = _Sweep(pods, demands or (DatedDemand(),), stops, started_by)
     for moment in sorted(changes):
         sweep.add_period(moment // 2, changes[moment])
     if sweep.started is None and ran is not None:
         first = min((pod.started for pod in pods if pod.started is not None), default=ran)
-        return job_life(pods, demands, stops, created=created, reported=reported, started_by=first)
+        return job_life(
+            pods, demands, stops, created=created, minimums=minimums, reported=reported, started_by=first
+        )
     return sweep.finish(reported)
-
-
-def _count_changes(
-    pods: Sequence[PodLife], demands: Sequence[DatedDemand], stops: Sequence[Stop], created: int
-) -> dict[int, list[int]]:
-    """Return how the counters change at each moment.
-
-    A moment is twice a time. What ends at the time of its beginning ends a moment later, so that it counts.
-    """
-    changes = {2 * created: [0] * len(_COUNTERS)}
-    latest_ends = {uid: stop.at for stop in stops for uid in stop.ended_uids}
-    spans = [(_DEMAND, each.since, LATEST) for each in demands[1:]]
-    if any(pod.ended is not None for pod in pods):
-        for member in members_of(pods):
-            for pod, replacement in pairwise(member):  # the log may have seen its end late
-                latest_ends[pod.uid] = min(replacement.created, latest_ends.get(pod.uid, LATEST))
-            spans += _spans_between_pods(member, latest_ends)
-    for pod in pods:
-        spans += _spans_of_pod(pod, _end_of(pod, latest_ends))
-    for counter, since, until in spans:
-        first = 2 * (since if since > created else created)
-        if first not in changes:
-            changes[first] = [0] * len(_COUNTERS)
-        changes[first][counter] += 1
-        if until != LATEST:
-            changes.setdefault(max(2 * until, first + 1), [0] * len(_COUNTERS))[counter] -= 1
-    return changes
-
-
-def _end_of(pod: PodLife, latest_ends: Mapping[str, int]) -> int:
-    if pod.ended is None:
-        return LATEST
-    ended = min(pod.ended, latest_ends.get(pod.uid, LATEST))
-    return max(ended, pod.started or pod.bound or pod.created)
-
-
-def _spans_of_pod(pod: PodLife, end: int) -> Iterator[tuple[int, int, int]]:
-    yield _ACTIVE, pod.created, end
-    if pod.bound is not None:
-        yield _BOUND, pod.bound, end
-    if pod.started is None:
-        return
-    edges = (pod.started, *pod.outages, end)
-    for since, until in zip(edges[::2], edges[1::2], strict=False):
-        if since <= end:
-            yield _RUNNING, since, min(until, end)
-
-
-def _spans_between_pods(
-    member: Sequence[PodLife], latest_ends: Mapping[str, int]
-) -> Iterator[tuple[int, int, int]]:
-    for pod, replacement in pairwise(member):
-        if (end := _end_of(pod, latest_ends)) < replacement.created:
-            yield _SUCCEEDED if pod.has_succeeded else _VACANT, end, replacement.created
-    if member[-1].has_succeeded:
-        yield _SUCCEEDED, _end_of(member[-1], latest_ends), LATEST
 
 
 class _Success(NamedTuple):
@@ -321,7 +277,7 @@ class _Sweep:
         self._demands = demands
         self._stops = stops
         self._started_by = LATEST if started_by is None else started_by
-        self._counts = [0] * len(_COUNTERS)
+        self._counts = [0] * len(COUNTERS)
         self._first_size = 0
         self._most_done = 0
         """The most Pods that have run or succeeded at once."""
@@ -332,15 +288,15 @@ class _Sweep:
 
     def add_period(self, at: int, changes: Sequence[int]) -> None:
         self._counts = [count + change for count, change in zip(self._counts, changes, strict=True)]
-        active, bound, running, succeeded, _, number = self._counts
-        demand = self._demands[number]
+        active, bound, running, succeeded, *_ = self._counts
+        demand = self._demands[self._counts[DEMAND]]
         self._most_done = max(self._most_done, running + succeeded)
         if self.started is None:
             self._note_first_steps(at, self._needed_pods(demand))
         needed = self._needed_pods(demand)
         self._note_success(at, changes, demand, needed)
-        has_nodes = bound + succeeded >= needed and not self._lacks_node_for_next_completion(demand)
-        if running and has_nodes and running + succeeded >= needed:
+        has_nodes = self._have_nodes(needed) and not self._lacks_node_for_next_completion(demand)
+        if running and has_nodes and self._run_or_have_succeeded(needed):
             activity = Activity.RUNS
         elif running and demand.is_service and self._is_rollout(at):
             self._most_done = running + succeeded
@@ -356,24 +312,31 @@ class _Sweep:
         is_partial = bound > 0 and (bound < active or not has_nodes)
         self._periods.append(SteadyPeriod(at, LATEST, activity, demand.wanted or active, is_partial))
 
+    def _have_nodes(self, needed: int) -> bool:
+        _, bound, _, succeeded, *_ = self._counts
+        return bound + succeeded >= needed and not self._counts[TREE_UNBOUND]
+
+    def _run_or_have_succeeded(self, needed: int) -> bool:
+        _, _, running, succeeded, *_ = self._counts
+        return running + succeeded >= needed and not self._counts[TREE_SHORT]
+
     def _note_first_steps(self, at: int, needed: int) -> None:
-        _, bound, running, succeeded, *_ = self._counts
-        if running + succeeded >= needed or at >= self._started_by:
+        if self._run_or_have_succeeded(needed) or at >= self._started_by:
             self.started = at
             self._first_size = needed
-        if self.bound is None and (bound + succeeded >= needed or self.started is not None):
+        if self.bound is None and (self._have_nodes(needed) or self.started is not None):
             self.bound = at
 
     def _note_success(self, at: int, changes: Sequence[int], demand: DatedDemand, needed: int) -> None:
         """A further Pod takes a success back only if an owner has made it, as for a further completion."""
-        active, _, _, succeeded, *_ = self._counts
+        active = self._counts[ACTIVE]
         if active and (self._has_owned_pods or demand.has_controller or not demand.needs):
             self._success = None
-        if active or not changes[_ACTIVE]:
+        if active or not changes[ACTIVE]:
             return
         self._emptied = at
-        lost_spares = changes[_SUCCEEDED] <= 0
-        is_enough = succeeded >= needed and (demand.has_minimum or not lost_spares)
+        lost_spares = changes[SUCCEEDED] <= 0
+        is_enough = self._run_or_have_succeeded(needed) and (demand.has_minimum or not lost_spares)
         if self._success is None and is_enough and not demand.is_service:
             self._success = _Success(at, lost_spares)
 
@@ -401,7 +364,7 @@ class _Sweep:
 
     def _needed_pods(self, demand: DatedDemand) -> int:
         """Return how many Pods must run or have succeeded."""
-        active, _, _, succeeded, vacant, _ = self._counts
+        active, _, _, succeeded, vacant, *_ = self._counts
         needed = demand.needs or active + vacant + succeeded
         if self.started is not None and not demand.has_minimum:
             # With more completions than Pods at once, each success calls for a further Pod.
@@ -446,14 +409,14 @@ class _Sweep:
     def _has_ended_with_its_pods(self) -> bool:
         """Whether the job has no Pods, and no object that would make or await further Pods."""
         demand = self._demands[-1]
-        if self._counts[_ACTIVE] or demand.has_controller or demand.is_held or demand.awaits_pods:
+        if self._counts[ACTIVE] or demand.has_controller or demand.is_held or demand.awaits_pods:
             return False
         return self.bound is not None or not demand.needs or not demand.has_object
 
     def _failure_of_pods(self, ending: Ending | None) -> Ending | None:
         """A controller or a queue may try again, so then only a status reports a failure."""
         demand = self._demands[-1]
-        if self._counts[_ACTIVE] or demand.has_controller or demand.is_held:
+        if self._counts[ACTIVE] or demand.has_controller or demand.is_held:
             return None
         since = -1 if self._success is None else self._success.at
         last_pods = [member[-1] for member in members_of(self._pods) if member[-1].created > since]
