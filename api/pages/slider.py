@@ -33,6 +33,7 @@ from ganger.history.timeline import (
     sample_cluster_at_times,
     window_from_log_start_to_now,
 )
+from ganger.history.times.decisions import start_of_decision
 from ganger.report.finished_jobs import JobSums
 from ganger.report.projection import ProjectionStopped
 from ganger.worker.cluster import Cluster
@@ -83,6 +84,7 @@ def _timeline_template_values(
         return {"chart": None}
     chart = build_chart(starts, times, view.levels, view.resource)
     attempts = [] if gang is None else gang.attempts
+    shown = start_of_decision(cluster.log, page.position) or page.position
     return {
         "chart": chart._replace(shown=column_index_of_moment(chart, page.moment, moments[-1].position)),
         "is_one_moment": head.at == whole.begin,
@@ -95,7 +97,7 @@ def _timeline_template_values(
         "marks": list(attempt_marks(chart, attempts)),
         "change_marks": list(change_marks(chart, page.marked_changes)),
         "is_about_job": life is not None,
-        "before": [each.position for each in attempts if each.position < page.position],
+        "before": [each.position for each in attempts if each.position < shown],
         "after": [each.position for each in attempts if each.position > page.position],
         "moves": _pan_and_zoom_links(page, window, whole)
         | {"reset": chosen and page.link_with_parameters(_NO_WINDOW)},
