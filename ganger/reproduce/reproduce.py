@@ -27,7 +27,7 @@ from ganger.reproduce.answers import answer_of_dump
 from ganger.reproduce.belonging import Belonging
 from ganger.reproduce.fields import FieldPath, optional_fields, without_fields
 from ganger.reproduce.objects import dump_of
-from ganger.reproduce.rerun import Rerun, completed_for_admission, rerun
+from ganger.reproduce.rerun import Rerun, completed_for_admission, rerun, without_start_times
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.comparing.same_answer import Answer, answer_of, culprits_of
 from ganger.why.question import resolve_kind_in_log
@@ -109,6 +109,11 @@ def _describe_limits(wanted: Answer, answer: Answer, result: Rerun | None) -> It
         yield (
             "`ganger run` may not reject this job, because it starts once the grace period of the "
             f"terminating Pods ({first_few(result.terminated)}) is over"
+        )
+    elif not result.is_rejected and result.expired:
+        yield (
+            "`ganger run` may not reject this job, because it starts once the run time or the deadline "
+            f"of the running Pods ({first_few(result.expired)}) is over"
         )
     elif not result.is_rejected and (answer.is_refused or result.outcome):
         yield (
@@ -218,11 +223,12 @@ class _Search:
             size *= 2
 
     def _make_applicable(self) -> None:
-        """Add what `apply` needs, and drop what it refuses of other jobs, such as a Workload of Kueue."""
+        """Add what `apply` needs. Drop what it refuses of other jobs, and what ends Pods on arrival."""
         if (waiting := self._original.waiting) is None:
             return
         self._try(completed_for_admission(self.objects), same_words=False)
         self.rerun = rerun(self.objects, waiting, self._now)
+        self._try(without_start_times(self.objects, set(self.rerun.expired)), same_words=False)
         refused = {index for index, _ in self.rerun.faults} - self._belonging.own
         self._remove([{index} for index in sorted(refused)])
 

@@ -9,10 +9,10 @@ import msgspec
 
 from ganger.domain.cycle import decide_for
 from ganger.domain.errors import Refused
-from ganger.domain.events import Event, PodAdded
+from ganger.domain.events import Event, PodAdded, PodUpdated
 from ganger.domain.kube.kinds import POD, PRIORITY_CLASS, WORKLOAD
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.objects import PREEMPT_LOWER, PriorityClassFacts
+from ganger.domain.objects import PREEMPT_LOWER, Pod, PriorityClassFacts
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.priority import NO_CLASS, SYSTEM_CLASSES
@@ -29,16 +29,18 @@ from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.worker.batch import Batch
 
 _UNKNOWN_IMAGE: Final = "unknown"
+_SUCCEEDED: Final = msgspec.Raw(b'{"phase":"Succeeded"}')
 
 
 class Rerun(NamedTuple):
     """`faults` has what `apply` refuses, with the index of the object. `outcome` is that of the job's attempt
     among the admitted objects, or empty if the job is not tried. `terminated` has the keys of the
-    terminating Pods that end before that attempt."""
+    terminating Pods that end before that attempt, and `expired` those of the Pods whose time is over."""
 
     faults: frozenset[tuple[int, str]]
     outcome: str
     terminated: tuple[str, ...] = ()
+    expired: tuple[str, ...] = ()
 
     @property
     def is_rejected(self) -> bool:
@@ -54,16 +56,36 @@ def rerun(objects: Mapping[int, dict[str, Any]], waiting: Ref, now: int) -> Reru
     state = State()
     batch = Batch(state, _no_manifest, now=now, new_uid=map(str, count(1)).__next__)
     faults = frozenset(_apply(batch, objects))
-    # A List is run later than it was saved, when its grace periods are over.
+    # A List is run later than it was saved, when its grace periods and run times are over.
     terminated = tuple(_pods_ending_after_grace_period(batch))
     for key in terminated:
         batch.delete(POD, key, grace=0)
     fold(state, (Event(position, now, each) for position, each in enumerate(batch.payloads, 1)))
+    expired = tuple(key for key, pod in state.pods.items() if _ends_at_fixed_time(pod))
+    ends = (PodUpdated(key=key, status=_SUCCEEDED) for key in expired)
+    fold(state, (Event(position, now, each) for position, each in enumerate(ends, state.position + 1)))
     record = state.pods.get(waiting.key) if waiting.kind == POD.name else None
     entity = None if record is None else queue_entity_of(state, record)
     if entity is None or entity.gate is not None:
         return Rerun(faults, "")
-    return Rerun(faults, decide_for(state, entity, now).attempt.outcome, terminated)
+    return Rerun(faults, decide_for(state, entity, now).attempt.outcome, terminated, expired)
+
+
+def _ends_at_fixed_time(pod: Pod) -> bool:
+    has_limit = pod.run_us is not None or pod.spec.deadline_s is not None
+    return has_limit and pod.node is not None and pod.started_us is not None and not pod.terminal
+
+
+def without_start_times(
+    objects: Mapping[int, dict[str, Any]], pods: Collection[str]
+) -> dict[int, dict[str, Any]]:
+    """Return copies in which `pods` have no `startTime`, so that they cannot have ended on arrival."""
+    copies = deepcopy(dict(objects))
+    for each in copies.values():
+        metadata = each["metadata"]
+        if each["kind"] == POD.name and f"{metadata.get('namespace', 'default')}/{metadata['name']}" in pods:
+            each["status"].pop("startTime", None)
+    return copies
 
 
 def _pods_ending_after_grace_period(batch: Batch) -> Iterator[str]:

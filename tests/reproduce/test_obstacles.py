@@ -237,3 +237,15 @@ def test_apply_makes_pods_only_for_a_job_that_has_none_in_the_file(ganger):
         owned_by("ReplicaSet", "web-1", pod("web-1-x")),
     )
     assert ganger("apply", "-f", source).out == "pod/new-0 created\npod/web-1-x created\n"
+
+
+@pytest.mark.parametrize(
+    "limit", [{"annotations": {"ganger.dev/run-seconds": "7200"}}, {"activeDeadlineSeconds": 7200}]
+)
+def test_the_list_is_rejected_long_after_its_running_pods_would_have_ended(ganger, limit):
+    holder = pod("holder", gpu=8, node="n", **limit)
+    holder["status"] = {"phase": "Running", "startTime": "2020-01-01T09:00:00Z"}
+    waiting = pod("p", gpu=8)
+    waiting["metadata"]["creationTimestamp"] = "2020-01-01T10:00:00Z"
+    reproduced(ganger, "pod/p", "-f", saved(node("n", gpu=8), holder, waiting))
+    assert "Pod/default/p unschedulable" in run_again(ganger)
