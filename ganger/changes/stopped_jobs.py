@@ -12,6 +12,7 @@ from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube import kinds
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND
+from ganger.history.followed_pods import follow_pods_and_their_nodes, read_events_of
 from ganger.history.stops import SettledStops, read_settled_stops, stops_of_job
 from ganger.history.times.moments import Moment
 from ganger.interpreting.describing.stop_words import describe_stop
@@ -26,6 +27,7 @@ from ganger.interpreting.findings.stops import (
 )
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_service
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.interpreting.workloads.stops.merging import removal_from_node
 from ganger.report.rows import JobRow
 from ganger.why.case.case import Case
 from ganger.why.doors.changes import blame_for_preemption, explains_stop, names_no_reason, repeat_preemption
@@ -53,6 +55,29 @@ def stopped_jobs(
             stops = _stops_of_run(period.end, row, runs_by_job[row.ref], past)
             victims.extend(_victims_among(stops, row, period, suspects, search))
         yield from victims
+    if suspects.has_nodes:
+        for row, stop in search.until_deadline("deleted Pods", _removed_single_pods(period, rows)):
+            yield from _victims_among([stop], row, period, suspects, search)
+
+
+def _removed_single_pods(period: ExaminedPeriod, rows: Sequence[JobRow]) -> list[tuple[JobRow, Stop]]:
+    """Return the Pods without a job that were deleted from a cordoned or lost node, with no other sign."""
+    since, end = period.since.now - LOG_DELAY_US, period.end
+    ended = {
+        (f"{row.namespace}/{row.name}", row.created): row
+        for row in rows
+        if row.kind == kinds.POD.name and row.started is not None and since <= (row.ended or EARLIEST)
+    }
+    subjects = {row.ref.subject for row in ended.values()}
+    events = read_events_of(end.cluster.log, subjects, end.state.position)
+    found = []
+    for life in follow_pods_and_their_nodes(end.cluster, events, end.state.position).lives:
+        row, stop = ended.get((life.key, life.created)), removal_from_node(life)
+        if row is None or stop is None:
+            continue
+        if all(each.cause in OWN_FAILURES or each.at < stop.at - LOG_DELAY_US for each in row.dated_stops):
+            found.append((row, stop))
+    return found
 
 
 def _victims_among(
@@ -124,6 +149,10 @@ class _Suspects:
             for change in operation.changes:
                 node = change.ref.name if change.kind == kinds.NODE.name else ""
                 self._by_node[node].append((change, operation))
+
+    @property
+    def has_nodes(self) -> bool:
+        return any(change.kind == kinds.NODE.name for change in self._changes)
 
     def cause_of(self, stop: Stop, row: JobRow, end: Case) -> tuple[Operation, ...]:
         """Return the operation with the nearest change that explains a stop, if there is one."""

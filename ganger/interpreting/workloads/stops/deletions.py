@@ -40,12 +40,12 @@ def stopping_deletions(
         return
     job = _JobWithDeletions(lives, demands, stops, over)
     for life in deleted:
-        sign = _sign_of_deletion(life)
+        sign = sign_of_deletion(life)
         if job.was_stopped_by(life, sign):
             yield life, sign
 
 
-def _sign_of_deletion(life: PodLife) -> StopSign:
+def sign_of_deletion(life: PodLife) -> StopSign:
     sign = StopSign(at=life.ended or 0, cause=StopCause.DELETED, position=life.deletion_position)
     if life.node_lost is not None:
         return replace(sign, cause=StopCause.NODE_LOST)
@@ -75,7 +75,7 @@ class _JobWithDeletions:
 
     def was_stopped_by(self, life: PodLife, sign: StopSign) -> bool:
         at = sign.at
-        if self._was_unwatched(life, at) or not self._still_wanted(life, at):
+        if self._was_unwatched(life, at) or not self._still_wanted(life, sign):
             return False
         if self._belongs_to_other_stop(life, sign) or self._runs_at(at - _EARLY_US):
             return False
@@ -89,8 +89,9 @@ class _JobWithDeletions:
             return True
         return life.removed == at and _has_time(self._late_sightings, at - LOG_DELAY_US, at + LOG_DELAY_US)
 
-    def _still_wanted(self, life: PodLife, at: int) -> bool:
+    def _still_wanted(self, life: PodLife, sign: StopSign) -> bool:
         """Whether the job wanted this Pod. The log can get the job's change after the Pod's deletion."""
+        at = sign.at
         following = bisect_left(self._lives, at, key=_CREATED)
         successor = self._lives[following] if following < len(self._lives) else None
         until = min(successor.created if successor else LATEST, (life.removed or LATEST) + _TAKEDOWN_US)
@@ -100,8 +101,9 @@ class _JobWithDeletions:
             return False
         if self._over is not None and self._over <= until and not demands[-1].has_failed:
             return False
-        if not demands[0].has_controller and not self._count_pods(at + _TAKEDOWN_US):
-            return False  # the deletion of all bare Pods is the deletion of their job
+        has_lost_all = not demands[0].has_controller and not self._count_pods(at + _TAKEDOWN_US)
+        if has_lost_all and sign.cause is StopCause.DELETED:
+            return False  # whoever deletes all bare Pods from usable nodes means their job
         if any(0 < each.wanted < self._count_pods(at - 1) for each in demands):
             return False
         if successor is not None and life.revision:

@@ -43,7 +43,11 @@ from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.interpreting.workloads.reporters.kubelet import OOM_KILLED
-from ganger.interpreting.workloads.stops.deletions import stopping_deletions, was_deleted_early
+from ganger.interpreting.workloads.stops.deletions import (
+    sign_of_deletion,
+    stopping_deletions,
+    was_deleted_early,
+)
 
 _SAME_MOMENT_US: Final = 2 * SECOND
 """Kubernetes gives most times in whole seconds, and programs write an Event after they act."""
@@ -180,6 +184,17 @@ def merge_signs(
     if not is_complete:
         undated |= _undated_job_stops(job_signs, stops, undated.total())
     return JobStops(stops=stops, undated=tuple(sorted(undated.items())), is_complete=is_complete)
+
+
+def removal_from_node(life: PodLife) -> Stop | None:
+    """Return the deletion of a running Pod as a stop, if its node was cordoned or lost; else None.
+
+    For a Pod that is a job by itself, `merge_signs` takes any deletion for the end of the job.
+    """
+    sign = sign_of_deletion(life)
+    if not life.deletion_position or sign.cause is StopCause.DELETED:
+        return None
+    return next(_stops_of_groups([[_Incident(sign.at, sign, life)]], _LifeIndex([life]), _first_subject))
 
 
 def _index_until_node_losses(index: _LifeIndex, incidents: Iterable[_Incident]) -> _LifeIndex:
