@@ -13,6 +13,7 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.objects import Group
 from ganger.domain.state.stored_manifests import read_group
 from ganger.store.chain import StoredEvent
+from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster
 
 _PARENT = b"parentCompositePodGroupName"
@@ -47,6 +48,9 @@ def split_history_by_uid(
     life_of_pod: dict[str, ObjectLife] = {}
     members: set[str] = set()
     for stored in events:
+        if stored.type == ATTEMPT:  # that of a tree is large, and in the history of each of its groups
+            lives[-1].events.append(stored)
+            continue
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         metadata, life = _metadata_if_creation_event(payload, subject), lives[-1]
         is_replaced = metadata is not None and life.uid not in (None, metadata.get("uid"))
@@ -113,13 +117,20 @@ def descendant_group_events(cluster: Cluster, composite: str, until: int) -> Ite
     for group in _groups_beside(cluster, composite, until):
         children.setdefault(f"{COMPOSITE_POD_GROUP.name}/{group.parent_key}", set()).add(group.subject)
     parents = [composite]
+    histories: dict[str, list[StoredEvent]] = {}
+    edges = []
     for parent in parents:
         for child in sorted(children.pop(parent, ())):
             parents.append(child)
-            for life in split_history_by_uid(cluster.log.history(child, until=until), child):
-                created = (each for each in _created_child_groups(life.events) if each.subject == child)
-                if any(each.parent_key == Ref.parse(parent).key for each in created):
-                    yield from life.events
+            histories[child] = []
+            edges.append((Ref.parse(parent).key, child))
+    for child, event in cluster.log.events_with_their_subject(list(histories), until=until):
+        histories[child].append(event)
+    for parent_key, child in edges:
+        for life in split_history_by_uid(histories[child], child):
+            created = (each for each in _created_child_groups(life.events) if each.subject == child)
+            if any(each.parent_key == parent_key for each in created):
+                yield from life.events
 
 
 def _groups_beside(cluster: Cluster, composite: str, until: int) -> Iterator[Group]:

@@ -22,7 +22,7 @@ from ganger.interpreting.findings.finding import Effect, Finding, Stage
 from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.interpreting.findings.shown import render_finding
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
-from ganger.interpreting.workloads.jobs.ownership import preserve_ownership_index
+from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.interpreting.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, read_job_facts
 from ganger.interpreting.workloads.jobs.reader import JobReader, PodRole
 from ganger.interpreting.workloads.jobs.registry import readers_in
@@ -356,8 +356,8 @@ def _admit_pods(
 
 def _append_to_fork(fork: Fork, case: Case, events: Sequence[Payload]) -> None:
     if events:
-        with preserve_ownership_index(fork.state, case.makers, events):
-            fork.cluster.append(events, actor=USER)
+        keep_ownership_indexes(fork.state, case.makers)
+        fork.cluster.append(events, actor=USER)
 
 
 def _merge_findings(

@@ -9,6 +9,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.store.errors import DamagedEvent
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import snapshot_interval
@@ -66,6 +68,7 @@ class Sweep:
     def _load(self, position: int) -> State:
         self._loaded, self._ahead, self._next = None, iter(()), None
         state = self.cluster.state_at(position)
+        keep_ownership_indexes(state, OwnerLookup.for_cluster(self.cluster))
         self._loaded = state, Occupancy(state)
         return state
 

@@ -33,6 +33,8 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.endless_jobs import EndlessJobs
 from ganger.interpreting.findings.finding import Finding, Outlook, Stage
 from ganger.interpreting.findings.stops import JobStops
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.interpreting.workloads.lives.runs import JobLife
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.chain import StoredEvent
@@ -77,6 +79,7 @@ class PastCases:
             state = self._state = cluster.state_at(position)
         else:
             state = self._state = cluster.advance_state(state, position)
+        keep_ownership_indexes(state, OwnerLookup.for_cluster(cluster))
         return case_in(cluster, state, state.at, ref)
 
 

@@ -21,6 +21,9 @@ def start_of_decision(log: EventLog, position: int) -> int | None:
 
 def end_of_decision(log: EventLog, position: int) -> int:
     """Return the last position of the decision that has the event at `position`; else `position` itself."""
+    following = _intact_event(log, position + 1)
+    if following is None or decode_line(following.line).index == 0:
+        return position
     attempt = start_of_decision(log, position)
     if attempt is None:
         return position

@@ -1,16 +1,15 @@
-"""The owners of the objects in one namespace of a State: an index that is built once for each position."""
+"""The owners of the objects in one namespace of a State: an index for each position."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from functools import lru_cache
+from dataclasses import dataclass
+from functools import cached_property, lru_cache
 from itertools import chain
-from operator import is_
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.events import Added, Payload, PodAdded
 from ganger.domain.events.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.kinds import POD
@@ -163,18 +162,23 @@ class OwnershipIndex(OwnerChains):
         super().__init__(namespace, read.get, lambda pod: owned[pod].maker if pod in owned else None)
         for (kind, name), found in sorted(read.items()):
             self._get_or_create_node(OwnerRef(kind, name, found.uid), OwnerMetadata((), ()), 0)
-        self.add(owned.values())
+        self._add(owned.values())
         known = {node.owner.uid for node in self._nodes.values()}
         for owner in refused:
             if owner.uid not in known:
                 self._get_or_create_node(owner, OwnerMetadata((), ()), 0)
-        self.jobs: dict[Ref, JobNode] = {}
-        """An object that was read hides what is left of an earlier one with its name."""
-        for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
-            self.jobs.setdefault(node.ref, node)
+        self._has_pod_owners = any(_is_owned_by_pod(each.maker) for each in owned.values())
         self._maker_of = lambda _: None  # it would retain `made` in memory
 
-    def add(self, owned: Iterable[tuple[Pod | Group, OwnerMetadata]]) -> None:
+    @cached_property
+    def jobs(self) -> dict[Ref, JobNode]:
+        """An object that was read hides what is left of an earlier one with its name."""
+        jobs: dict[Ref, JobNode] = {}
+        for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
+            jobs.setdefault(node.ref, node)
+        return jobs
+
+    def _add(self, owned: Iterable["_RecordWithOwners"]) -> None:
         """File Pods and groups under their owners."""
         direct: dict[OwnerMetadata, JobNode | None] = {}
         for record, maker in owned:
@@ -186,22 +190,62 @@ class OwnershipIndex(OwnerChains):
                 node.records.append(record)
                 self.node_of[record.subject] = node
 
+    def follow(self, changes: Sequence["_Change"], makers: OwnerLookup) -> bool:
+        """File new and changed records. Return False if the index must be built again instead."""
+        added, changed = [], {}
+        owned = makers.pair_with_owners([each.record for each in changes])
+        for change, (record, maker) in zip(changes, owned, strict=True):
+            if change.is_new and (self._has_pod_owners or _is_owned_by_pod(maker)):
+                return False
+            if change.is_new:
+                added.append(_RecordWithOwners(record, maker))
+            elif change.has_new_manifest and self.owning_job(maker) is not self.node_of.get(record.subject):
+                return False
+            else:
+                changed[record.subject] = record
+        self._replace(changed)
+        self._add(added)
+        vars(self).pop("jobs", None)
+        return True
+
+    def _replace(self, changed: Mapping[str, Pod | Group]) -> None:
+        """A State that shares its Pods with a copy replaces each Pod that it changes."""
+        pods = {subject: each for subject, each in changed.items() if isinstance(each, Pod)}
+        for group in {pod.group for pod in pods.values() if pod.group is not None}:
+            self.members[group] = [pods.get(each.subject, each) for each in self.members[group]]
+        for node in {self.node_of[subject] for subject in changed if subject in self.node_of}:
+            node.records = [changed.get(each.subject, each) for each in node.records]
+
+
+def _is_owned_by_pod(maker: OwnerMetadata) -> bool:
+    return bool(maker.owners) and maker.owners[0].qualified == POD.name
+
 
 class _RecordWithOwners(NamedTuple):
     record: Pod | Group
     maker: OwnerMetadata
 
 
+class _Change(NamedTuple):
+    record: Pod | Group
+    is_new: bool
+    has_new_manifest: bool
+
+
 class _ObjectsByNamespace:
     """A State's Pods, groups and job objects by namespace, with the ownership indexes built so far."""
 
     def __init__(self, state: State) -> None:
-        self.records: dict[str, list[Pod | Group]] = defaultdict(list)
-        self.read: dict[str, dict[tuple[str, str], ReadObject]] = defaultdict(dict)
         self.indexes: dict[str, OwnershipIndex] = {}
-        self.filed = _records_by_kind(state)
-        for record in chain(*self.filed):
-            self.records[record.namespace].append(record)
+        self._take_objects(state)
+
+    def _take_objects(self, state: State) -> None:
+        self._position = state.position
+        self._filed: list[list[Pod | Group]] = [
+            list(kind.values()) for kind in (state.composites, state.groups, state.pods)
+        ]
+        self._groups_of_pods = list(map(attrgetter("group"), self._filed[-1]))
+        self.read: dict[str, dict[tuple[str, str], ReadObject]] = defaultdict(dict)
         for kind in job_kinds_in(state):
             for found in list(state.read_objects.get(kind, {}).values()):
                 namespace, _, name = found.key.partition("/")
@@ -215,33 +259,74 @@ class _ObjectsByNamespace:
                 )
                 self.refused[found.key.partition("/")[0]].append(owner)
 
+    @cached_property
+    def records(self) -> dict[str, list[Pod | Group]]:
+        records: dict[str, list[Pod | Group]] = defaultdict(list)
+        for record in chain(*self._filed):
+            records[record.namespace].append(record)
+        return records
 
-def _records_by_kind(state: State) -> list[list[Pod | Group]]:
-    return [list(kind.values()) for kind in (state.composites, state.groups, state.pods)]
+    def follow(self, state: State, makers: OwnerLookup) -> None:
+        """Move on to a later position of the same State, and keep the indexes that are easy to update."""
+        position, filed, read, refused = self._position, self._filed, self.read, self.refused
+        groups = self._groups_of_pods
+        self._take_objects(state)
+        vars(self).pop("records", None)
+        changes = _changes_by_namespace(filed, self._filed, position)
+        if changes is None or self._groups_of_pods[: len(groups)] != groups:
+            self.indexes.clear()
+            return
+        jobs = (read, self.read), (refused, self.refused)
+        for name, index in list(self.indexes.items()):
+            has_same_jobs = all(old.get(name) == new.get(name) for old, new in jobs)
+            if not has_same_jobs or (name in changes and not index.follow(changes[name], makers)):
+                del self.indexes[name]
 
 
-_namespaces: Final = once_per_state(_ObjectsByNamespace)
+def _changes_by_namespace(
+    earlier: Sequence[Sequence[Pod | Group]], later: Sequence[Sequence[Pod | Group]], position: int
+) -> dict[str, list[_Change]] | None:
+    """Compare the records of each kind with those at `position`. Return None if one was deleted."""
+    changes = defaultdict(list)
+    for before, after in zip(earlier, later, strict=True):
+        if len(after) < len(before):
+            return None
+        pairs = zip(before, after, strict=False)
+        for old, new in [(old, new) for old, new in pairs if old is not new or new.manifest > position]:
+            if (old.key, old.kept_uid) != (new.key, new.kept_uid):
+                return None
+            changes[new.namespace].append(_Change(new, False, new.manifest > position))
+        for new in after[len(before) :]:
+            changes[new.namespace].append(_Change(new, True, True))
+    return changes
 
 
-@contextmanager
-def preserve_ownership_index(state: State, makers: OwnerLookup, events: Iterable[Payload]) -> Iterator[None]:
-    """Update the cached ownership indexes, instead of rebuilding them, after a block applies `events`.
+@dataclass
+class _Upkeep:
+    """What a State needs to update its indexes. Without `makers`, they are built again at each position."""
 
-    This works only if the events just add objects. It is meant for adding the Pods of many known jobs to a
-    copy of a cluster. No other thread may use `state`.
+    makers: OwnerLookup | None = None
+    last: _ObjectsByNamespace | None = None
+
+
+@once_per_state
+def _namespaces(state: State) -> _ObjectsByNamespace:
+    upkeep = state.cached(_Upkeep, None, _Upkeep)
+    last, upkeep.last = upkeep.last, None  # an update that fails leaves nothing to build on
+    if last is None or upkeep.makers is None:
+        last = _ObjectsByNamespace(state)
+    else:
+        last.follow(state, upkeep.makers)
+    upkeep.last = last
+    return last
+
+
+def keep_ownership_indexes(state: State, makers: OwnerLookup) -> None:
+    """Update the indexes of a State as it moves on, instead of building them again at each position.
+
+    That changes them in place, so no other thread may ever use `state`.
     """
-    namespaces = _namespaces(state)
-    yield
-    kinds = list(zip(namespaces.filed, _records_by_kind(state), strict=True))
-    if all(isinstance(each, Added | PodAdded) for each in events) and all(
-        all(map(is_, before, after)) for before, after in kinds
-    ):
-        namespaces.filed = [after for _, after in kinds]
-        for record in (record for before, after in kinds for record in after[len(before) :]):
-            namespaces.records[record.namespace].append(record)
-            if record.namespace in namespaces.indexes:
-                namespaces.indexes[record.namespace].add(makers.pair_with_owners([record]))
-        state.cached(_ObjectsByNamespace, state.position, lambda: namespaces)
+    state.cached(_Upkeep, None, _Upkeep).makers = makers
 
 
 def ownership_index_for(state: State, makers: OwnerLookup, namespace: str) -> OwnershipIndex:
