@@ -70,7 +70,7 @@ def test_a_gang_waits_while_it_is_below_a_raised_minimum(running):
 
 def test_story_and_report_agree(preempted):
     story = story_of(preempted)
-    assert "It waited 30m " in story.summary
+    assert "and waited 30m after it was stopped" in story.summary
     assert "has run twice, for at least 45m in total" in story.summary
     (row,) = (item for item in story.items if item.type == "PodEvicted")
     assert "by Pod/default/hot" in row.facts[0]

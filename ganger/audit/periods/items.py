@@ -14,6 +14,7 @@ class PeriodActivity(enum.StrEnum):
     WAITING = "waiting"
     RUNNING = "running"
     SUSPENDED = "suspended"
+    IDLE = "idle"
 
 
 class PeriodCause(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,7 +36,8 @@ class LifePeriod(msgspec.Struct, frozen=True, kw_only=True):
     """A time in which a job ran, was suspended, or waited with one cause and outlook."""
 
     activity: PeriodActivity
-    """`waiting`, `running` or `suspended`. A service without replicas is suspended, too."""
+    """`waiting`, `running` or `suspended`. It is `idle` while it wants no Pods: as a service without
+    replicas, or between the success of its Pods and further Pods."""
     position: int
     """The position at which the period began."""
     since: str

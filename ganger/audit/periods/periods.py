@@ -232,6 +232,8 @@ class JobOutline:
 def _activity_of(period: SteadyPeriod) -> PeriodActivity:
     if period.is_wait:
         return PeriodActivity.WAITING
+    if period.activity is Activity.IDLE:
+        return PeriodActivity.IDLE
     return PeriodActivity.RUNNING if period.activity is Activity.RUNS else PeriodActivity.SUSPENDED
 
 

@@ -125,7 +125,7 @@ def _story_summary(past: PastJob, stops: JobStops, audience: Audience) -> str:
 def _sentences_on_life(past: PastJob, stops: JobStops) -> Iterator[str]:
     lives = past.excerpt.object_lifetimes
     known_since = past.followed(lives[-1]).known_since
-    yield from summarize_life(past.job_life(lives[-1]), past.excerpt.end_time, known_since=known_since)
+    yield from summarize_life(past.periods_of(lives[-1]), past.job_life(lives[-1]), known_since=known_since)
     if counts := count_by_cause(stops):
         yield f"It was {describe_causes(counts, at_least=not stops.is_complete)}"
     if lives[-1].events[0].position <= past.first_state and (

@@ -1,44 +1,51 @@
 """The sentences of a story on how long the job waited and ran. A wait lasts until its Pods run."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from dataclasses import replace
+from typing import Final, NamedTuple
 
-from msgspec.structs import replace
+from msgspec import structs
 
+from ganger.audit.periods.items import PeriodActivity
+from ganger.audit.periods.periods import JobPeriods
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.describing.stop_words import how_often
-from ganger.interpreting.workloads.lives.runs import Activity, JobLife, SteadyPeriod, length_of
+from ganger.interpreting.workloads.lives.ending import LifeState
+from ganger.interpreting.workloads.lives.runs import JobLife, SteadyPeriod, length_of
 
 _USUAL_STARTUP_US: Final = 10 * SECOND
 _NOTABLE_US: Final = 60 * SECOND
 """The summary mentions so long a part of a life, however long the whole was."""
 
 
-def summarize_life(life: JobLife, now: int, *, known_since: int | None = None) -> Iterator[str]:
+def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = None) -> Iterator[str]:
     """Yield sentences without their full stops, such as `It waited 9d19h, and ran for 3m5s`.
 
-    If the job may have had other Pods before the time `known_since`, only the time from then on counts.
+    The totals are those of the `job`'s periods, and its `life` tells what its Pods did in the waits. If the
+    job may have had other Pods before the time `known_since`, only the time from then on counts.
     """
-    if not life.periods:
+    if not job.periods:
         return
-    last = life.periods[-1]
-    begin = known_since or life.periods[0].since
-    periods = [replace(each, since=max(each.since, begin)) for each in life.periods]
-    waited = length_of((each for each in periods if each.is_wait), now)
-    ran = length_of((each for each in periods if each.activity is Activity.RUNS), now)
+    begin = known_since or job.periods[0].since
+    known = job._replace(periods=[replace(each, since=max(each.since, begin)) for each in job.periods])
+    waited = known.length_of(PeriodActivity.WAITING)
+    ran = known.length_of(PeriodActivity.RUNNING)
     if known_since is not None and waited + ran < SECOND:
         return
     runs = life.runs()
-    if life.started is not None and not runs and not last.is_wait:
+    is_waiting = job.state is LifeState.WAITING
+    if life.started is not None and not runs and not is_waiting:
         yield "It started, but the log shows no time in which all its Pods ran"
         return
     notable = max(SECOND, min((waited + ran) // 10, _NOTABLE_US))
-    parts = _name_parts_of_wait(life, periods, now, notable)
-    wait = _describe_wait(waited, parts, is_waiting=last.is_wait)
+    waits = [structs.replace(each, since=max(each.since, begin)) for each in life.periods if each.is_wait]
+    wait = _describe_wait(waited, _parts_of_wait(life, waits, begin, job.now, notable), is_waiting=is_waiting)
     starts = sum(run.ended >= begin for run in runs)
-    run = _describe_run(ran, starts, is_running=last.activity is Activity.RUNS)
-    if last.is_wait:
+    run = _describe_run(ran, starts, is_running=job.state is LifeState.RUNNING)
+    first, last = job.periods[0].activity, job.periods[-1].activity
+    waited_after_run = first is PeriodActivity.RUNNING or last is PeriodActivity.WAITING
+    if is_waiting or (run and wait and waited_after_run):
         clauses = [run, wait]
     elif known_since is not None:  # it may have waited and run before the log began
         clauses = [wait, run]
@@ -46,41 +53,53 @@ def summarize_life(life: JobLife, now: int, *, known_since: int | None = None) -
         clauses = [wait or "started at once", run] if starts else [wait, "never started"]
     if any(clauses):
         yield f"It {', and '.join(filter(None, clauses))}"
-    partly = length_of((each for each in periods if each.is_partial), now)
+    partly = length_of((each for each in waits if each.is_partial), job.now)
     if partly >= notable and not any(life.waits_after_stops()):
-        yield f"For {format_two_units(partly)}, only some of its Pods had nodes"
-    suspended = length_of((each for each in periods if each.activity is Activity.SUSPENDED), now)
-    if suspended >= SECOND and last.activity is not Activity.SUSPENDED:
+        span = "During that wait" if partly == waited else f"For {format_two_units(partly)}"
+        yield f"{span}, only some of its Pods had nodes"
+    suspended = known.length_of(PeriodActivity.SUSPENDED)
+    if suspended >= SECOND and job.state is not LifeState.SUSPENDED:
         yield f"It was suspended for {format_two_units(suspended)}"
     if known_since is not None:
-        yield f"The log does not cover its first {format_two_units(known_since - life.periods[0].since)}"
+        yield f"The log does not cover its first {format_two_units(known_since - job.periods[0].since)}"
 
 
-def _name_parts_of_wait(life: JobLife, periods: Sequence[SteadyPeriod], now: int, notable: int) -> list[str]:
-    """Name the parts of the wait that came after the job first had its nodes."""
-    begin = periods[0].since
+class _Part(NamedTuple):
+    """A part of a job's wait, with the words after its length: as a part, and if it is the `whole` wait."""
+
+    length: int
+    words: str
+    whole: str
+
+
+def _parts_of_wait(
+    life: JobLife, waits: Sequence[SteadyPeriod], begin: int, now: int, notable: int
+) -> list[_Part]:
+    """Return the parts of the wait that came after the job first had its nodes."""
     parts = []
     if life.bound is not None:
         startup = (life.started or life.over or now) - max(life.bound, begin)
         if startup >= max(notable, _USUAL_STARTUP_US):
-            parts.append(f"{format_two_units(startup)} of startup")
+            parts.append(_Part(startup, "of startup", "in startup"))
     after_stops = sum(max(min(end, now) - max(since, begin), 0) for since, end in life.waits_after_stops())
     if after_stops >= SECOND:
-        parts.append(f"{format_two_units(after_stops)} after it was stopped")
-    again = length_of(
-        (each for each in periods if each.is_wait and each.until > (life.started or LATEST)), now
-    )
-    if again - after_stops >= max(notable, _USUAL_STARTUP_US):
-        another = "another " if after_stops >= SECOND else ""
-        parts.append(f"{another}{format_two_units(again - after_stops)} after its first start")
+        parts.append(_Part(after_stops, "after it was stopped", "after it was stopped"))
+    again = length_of((each for each in waits if each.until > (life.started or LATEST)), now) - after_stops
+    if again >= max(notable, _USUAL_STARTUP_US):
+        words = "more after its first start" if after_stops >= SECOND else "after its first start"
+        parts.append(_Part(again, words, words))
     return parts
 
 
-def _describe_wait(waited: int, parts: Sequence[str], *, is_waiting: bool) -> str:
+def _describe_wait(waited: int, parts: Sequence[_Part], *, is_waiting: bool) -> str:
     if waited < SECOND:
         return ""
-    including = f" (including {' and '.join(parts)})" if parts else ""
-    return f"{'has waited at least' if is_waiting else 'waited'} {format_two_units(waited)}{including}"
+    length = format_two_units(waited)
+    wait = f"{'has waited at least' if is_waiting else 'waited'} {length}"
+    if len(parts) == 1 and format_two_units(parts[0].length) == length:
+        return f"{wait} {parts[0].whole}"
+    named = " and ".join(f"{format_two_units(each.length)} {each.words}" for each in parts)
+    return f"{wait} (including {named})" if parts else wait
 
 
 def _describe_run(ran: int, starts: int, *, is_running: bool) -> str:

@@ -149,3 +149,11 @@ def test_a_simulated_job_ends_with_its_pods_and_group_and_leaves_its_stops_behin
     second = story()
     assert (second.life.state, second.life.waited_seconds, second.life.ran_seconds) == ("waiting", 600, 0)
     assert not second.stops
+
+
+def test_a_gang_is_idle_between_its_success_and_a_second_round(api):
+    apply(api, node("n", cpu="2"), group("g", 2), member("a"), member("b"), seconds=3600)
+    apply(api, member("c"), member("d"))
+    life = build_story_page(Excerpt(api.served.cluster, GANG)).life
+    assert [each.activity for each in life.periods] == ["running", "idle", "running"]
+    assert (life.state, life.waited_seconds) == ("running", 0)

@@ -32,7 +32,7 @@ def log():
         ("full", "sts/stsorph", "(including 4s after it was stopped)"),
         ("full", "cronjob/cronbad", "last created Job cronbad-29980397, which "),
         ("gap", "deployment/dcrash", "is running.\nIt waited 17s (including 11s after it was stopped)"),
-        ("gap", "job/susp2", "is suspended.\nIt waited 19s (including 19s of startup), and ran for 25s"),
+        ("gap", "job/susp2", "is suspended.\nIt waited 19s in startup, and ran for 25s"),
         ("late", "job/loop", "The log does not cover its first"),
     ],
 )

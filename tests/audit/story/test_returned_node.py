@@ -31,4 +31,4 @@ def test_a_job_runs_again_when_its_node_is_back(sqlite_store):
     story = build_story_page(Excerpt(cluster, Ref("Job", "team", "train")))
     standing, times = story.summary.splitlines()
     assert standing.startswith("is running. Its longest wait lasted 1m. ")
-    assert times == "It waited 1m (including 1m after its first start), and has run for at least 30m"
+    assert times == "It has run for at least 30m, and waited 1m after its first start"

@@ -213,8 +213,7 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.apply(group("g", 1), wait=60)
     summary, *rows = world.texts()
     assert (
-        summary
-        == "It waited 2m (including 2m after it was stopped), and has run twice, for at least 2m in total. "
+        summary == "It has run twice, for at least 2m in total, and waited 2m after it was stopped. "
         "It was stopped by the deletion of a Pod once"
     )
     assert rows[-1] == "went from a minCount of 2 to 1"

@@ -44,6 +44,12 @@ CASES = {
     ),
     "a stray Pod after a success": ([*pair(SUCCEEDS), pod("c", 15)], GANG, None, ending(10, "succeeded")),
     "an owner's further Pod": ([*pair(SUCCEEDS), pod("c", 15, owner="job")], OWNED_GANG, None, "waiting"),
+    "a higher minimum after a success": (
+        pair(SUCCEEDS),
+        [*GANG, DatedDemand(since=20 * MINUTE, needs=3, has_object=True, awaits_pods=True)],
+        None,
+        ending(10, "succeeded"),
+    ),
     "a second round": ([*pair(SUCCEEDS), *pair((), 15, None, None)], GANG, None, "waiting"),
     "a spare Pod is left": ([*pair(SUCCEEDS), pod("c", 0)], GANG, None, "waiting"),
     "the spare Pod is deleted": (

@@ -301,7 +301,7 @@ class _Sweep:
         elif running and demand.is_service and self._is_rollout(at):
             self._most_done = running + succeeded
             activity = Activity.RUNS
-        elif self._success is not None and 0 < active < needed:
+        elif self._success is not None and active < needed and not demand.is_paused:
             activity = Activity.IDLE
         else:
             activity = self._activity_between_runs(demand, has_nodes=has_nodes)
