@@ -346,6 +346,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         needed = demand.needs or counts.pods_in(WANTED)
         placed = counts.pods_in(PLACED) + self.deleted_successes
         stage = job_state_of(needed, placed, counts.running + self.deleted_successes, is_gated=is_held)
+        if not counts.pods_in(WITH_ROOM) and (counts.pods_in(WANTED) or demand.awaits_pods):
+            stage = min(stage, JobState.SCHEDULING)  # a run is over with its last running Pod
         reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
         life.move_to(min(stage, JobState(reached)), self.changed)  # only `job_life` dates a first step
 

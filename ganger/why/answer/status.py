@@ -41,7 +41,8 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
             notes = (("its Workload is admitted",), *status.notes)
             status = replace(status, verdict=VerdictKind.PENDING, notes=notes)
         if status.verdict is VerdictKind.SCHEDULED and case.cached(gang_shortfall) is not None:
-            status = replace(status, verdict=VerdictKind.PARTLY_SCHEDULED)
+            verdict = VerdictKind.PARTLY_SCHEDULED if case.job.bound else VerdictKind.GATED
+            status = replace(status, verdict=verdict)
         status = _with_non_scheduling_cause_note(case, status, analysis, findings)
     elif not unit.is_scheduled_by_ganger:
         status = _status_for_other_scheduler(case, unit, status, findings)

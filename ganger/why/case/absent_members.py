@@ -1,10 +1,11 @@
-"""A gang that has Pods on nodes and none that waits, but is below its minimum."""
+"""A gang that has started and has no Pod that waits, but is below its minimum."""
 
 from collections import Counter
 from typing import NamedTuple
 
 from ganger.domain.objects import Group
 from ganger.why.case.case import Case
+from ganger.why.case.succeeded_group import waits_for_lost_pods
 
 
 class Shortfall(NamedTuple):
@@ -36,7 +37,7 @@ def gang_shortfall(case: Case) -> Shortfall | None:
     if state.entity_of_group(group.kind, group.key) is not None:
         return None
     bound = state.bound_pods_below(group.kind, group.key)
-    if not bound or any(pod.assumed is not None for pod in bound):
+    if not (bound or waits_for_lost_pods(case)) or any(pod.assumed is not None for pod in bound):
         return None
     working = Counter(pod.group for pod in bound if pod.deletion is None)
     tree = state.forest.tree(group)

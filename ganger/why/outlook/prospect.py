@@ -37,6 +37,7 @@ from ganger.trial.lasting_nominations import pods_with_lasting_nomination
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.succeeded_group import waits_for_lost_pods
 from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
 from ganger.why.checks.awaited.idle_holders import is_new_gang_without_pods
 from ganger.why.checks.awaited.stalled_jobs import describe_job_time_limit, diagnose_stalled_job
@@ -103,7 +104,9 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
     if main.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):
         main = next((each for each in findings if each.stage is Stage.STARTUP), main)
     has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
-    is_idle = has_ended or any(each.is_blocking and each.has(Trait.IDLE) for each in findings)
+    is_idle = (has_ended and not waits_for_lost_pods(case)) or any(
+        each.is_blocking and each.has(Trait.IDLE) for each in findings
+    )
     if is_idle and main.code != Code.CONTROLLER_MISSED_RUNS:
         return Prospect(Outlook.IDLE)
     if main.status is Effect.WAITS or (main.is_contention and _is_under_way(main, findings)):

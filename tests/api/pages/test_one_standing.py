@@ -7,6 +7,7 @@ from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.history.excerpt import Excerpt
+from ganger.interpreting.job_life import JobState
 from ganger.interpreting.workloads.jobs.pods_of_jobs import expand_job
 from ganger.report.projection import build_projection
 from ganger.testing.manifests import priority_class
@@ -64,6 +65,11 @@ def succeeds_and_gets_a_late_pod(api):
     apply(api, member("c"))
 
 
+def loses_a_pod_before_the_other_succeeds(api):
+    delete(api, POD, "a")
+    succeeds(api)
+
+
 def loses_its_pods(api):
     delete(api, POD, "a", "b")
 
@@ -73,6 +79,7 @@ def loses_its_pods(api):
     [
         (has_spare_pod, "waiting"),
         (loses_its_pods, "waiting"),
+        (loses_a_pod_before_the_other_succeeds, "waiting"),
         (succeeds, "succeeded"),
         (succeeds_and_loses_its_pods, "succeeded"),
         (succeeds_and_gets_a_late_pod, "succeeded"),
@@ -90,7 +97,8 @@ def test_every_answer_has_the_state_of_the_life(api, happens, state):
     assert ("cannot start" in text) is waits
     assert waits or "waiting, since" not in text
     if happens is not succeeds_and_gets_a_late_pod:  # the late Pod keeps its row open
-        assert [row.ended is None for row in build_projection(cluster).jobs] == [waits]
+        (row,) = build_projection(cluster).jobs
+        assert row.stage is (JobState.SCHEDULING if waits else JobState.ENDED)
 
 
 def test_the_table_calls_only_a_gang_with_its_minimum_scheduled(api):

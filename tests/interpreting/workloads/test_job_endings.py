@@ -50,6 +50,13 @@ CASES = {
         None,
         ending(10, "succeeded"),
     ),
+    "the only known Pod has succeeded": (pair(SUCCEEDS)[:1], GANG, None, ending(10, "succeeded")),
+    "the other Pod was lost": (
+        [pod("a", 0, 1, 10, SUCCEEDS), pod("b", 0, 1, 5, IS_DELETED)],
+        GANG,
+        None,
+        "waiting",
+    ),
     "a second round": ([*pair(SUCCEEDS), *pair((), 15, None, None)], GANG, None, "waiting"),
     "a spare Pod is left": ([*pair(SUCCEEDS), pod("c", 0)], GANG, None, "waiting"),
     "the spare Pod is deleted": (

@@ -430,10 +430,23 @@ class _Sweep:
     def _success_of_pods(self, ending: Ending | None) -> Ending | None:
         """A job has not succeeded if its own deletion has ended its last Pods."""
         success = self._success
+        if (
+            success is None
+            and self._have_all_pods_succeeded()
+            and (ending is None or ending.at >= self._emptied)
+        ):
+            return Ending(self._emptied, LifeState.SUCCEEDED)
         if success is None or ending is None or ending.at < success.at:
             return None
         was_taken_down = ending.state is LifeState.DELETED and ending.at - success.at <= SLOW_END_US
         return None if success.lost_spares and was_taken_down else Ending(ending.at, LifeState.SUCCEEDED)
+
+    def _have_all_pods_succeeded(self) -> bool:
+        """Those that a group lacks for its minimum may have been deleted before the log began."""
+        demand = self._demands[-1]
+        if demand.has_controller or demand.is_held or not self._pods:
+            return False
+        return all(pod.has_succeeded for pod in self._pods)
 
     def _periods_until(self, over: int) -> list[SteadyPeriod]:
         """Return the periods. A job that ends soon after it has lost Pods has not waited for new Pods."""
