@@ -49,9 +49,9 @@ class LifePeriod(msgspec.Struct, frozen=True, kw_only=True):
     cause: PeriodCause | None
     """Why the job waited. None if it did not wait, or if ganger cannot tell."""
     blockers: tuple[str, ...]
-    """The subjects of the jobs that were in its way, the longest first. Hidden names are `***`."""
+    """The subjects of the jobs that were in its way, the longest first. A hidden name is `(hidden)`."""
     victims: tuple[str, ...]
-    """The subjects of the jobs that lost Pods to it in this period. Hidden names are `***`."""
+    """The subjects of the jobs that lost Pods to it in this period. A hidden name is `(hidden)`."""
     exact: bool
     """False if the cause may have changed unnoticed in this period. The life's `notes` say why."""
 

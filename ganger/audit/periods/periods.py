@@ -16,7 +16,7 @@ from ganger.audit.periods.examination import Examination, case_in
 from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.turns import WaitTurns, reasons_of
-from ganger.audit.periods.victims import victims_of_attempts
+from ganger.audit.periods.victims import reported_victims, victims_of_attempts
 from ganger.audit.periods.waits import Doubt, OwnEvent, Wait, WaitPart, cut_waits
 from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
@@ -28,7 +28,7 @@ from ganger.history.history import MAX_PAUSE_US
 from ganger.history.lives import ObjectLife
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.times.moments import Moment
-from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import Activity, JobLife, SteadyPeriod
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
@@ -141,9 +141,26 @@ class JobOutline:
         if periods:
             for rejection in self._rejections:
                 job.period_at(rejection.position).rejections.append(rejection)
-            for position, victim in victims_of_attempts(self.excerpt.cluster, self._history.events):
+            for position, victim in self._victims(job):
                 job.period_at(position).victims[victim] = None
         return job
+
+    def _victims(self, job: JobPeriods) -> Iterator[tuple[int, str]]:
+        cluster, events = self.excerpt.cluster, self._history.events
+        yield from victims_of_attempts(cluster, events)
+        if cluster.state.is_observe_only and not self._is_snapshot:
+            yield from reported_victims(cluster, events, map(self._positions_of_preempting, job.periods))
+
+    def _positions_of_preempting(self, period: Period) -> range:
+        """A job preempts while it waits, unless it is stuck. The reports can be a little early or late."""
+        is_stuck = period.examination is not None and period.examination.outlook is Outlook.STUCK
+        until = period.since
+        if period.activity is PeriodActivity.WAITING and not is_stuck:
+            until = self.excerpt.end_time if period.until is None else period.until
+        last = min(self._log.position_at(until + MAX_PAUSE_US), self.excerpt.last_position)
+        return range(
+            max(self._log.position_at(period.since - MAX_PAUSE_US), last - MAX_FOLLOWED_EVENTS), last + 1
+        )
 
     def _own_events(self) -> list[OwnEvent]:
         reasons = {at: reasons_of(each) for each in self._rejections for at in each.events}

@@ -18,12 +18,17 @@ from ganger.worker.folded_log import snapshot_interval
 BURST_US: Final = SECOND
 """The events within this time belong together, such as a gang's new Pods, or the verdicts of one cycle."""
 
+_READ_AHEAD: Final = 500
+"""Events that are read beyond a position, since the next position is often near."""
+
 
 class Sweep:
     """A past State of `cluster`. Each State that it returns is valid until the next call."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
+        self.may_skip = True
+        """Set it to False while a later call of `changes_of_stays` needs all events from here on."""
         self._loaded: tuple[State, Occupancy] | None = None
         self._ahead: Iterator[ev.Event] = iter(())
         self._next: ev.Event | None = None
@@ -37,14 +42,13 @@ class Sweep:
         if self._loaded is None:
             return self._load(position)
         state, occupancy = self._loaded
-        if not 0 <= position - state.position <= 2 * snapshot_interval(state):
+        is_far = position - state.position > 2 * snapshot_interval(state)
+        if position < state.position or (is_far and self.may_skip):
             return self._load(position)
         try:
-            while state.position < position:
-                self._fold_next(state, occupancy, position)
+            self._fold_until(state, occupancy, position)
         except DamagedEvent:  # a snapshot may lie between the damage and `position`
             return self._load(position)
-        occupancy.mark()
         return state
 
     def fold_burst(self, until: int, follow: Callable[[ev.Event], None]) -> None:
@@ -57,13 +61,16 @@ class Sweep:
         occupancy.mark()
 
     def changes_of_stays(self, after: int, until: int) -> Iterator[tuple[Moment, frozenset[str]]]:
-        """Yield when and on which nodes the Pods that stay have changed between two near positions."""
-        self.state_at(until)
+        """Fold up to `until`, and yield when and where the Pods that stay have changed since `after`.
+
+        Raises DamagedEvent. It is fastest if the sweep has stopped at `after`.
+        """
+        if self._loaded is None or self._loaded[0].position > until or not self._loaded[1].has_mark(after):
+            self.state_at(after)
         assert self._loaded is not None
-        if not self._loaded[1].has_mark(after):
-            self._load(after)
-            self.state_at(until)
-        return self._loaded[1].changes_since(after)
+        state, occupancy = self._loaded
+        self._fold_until(state, occupancy, until)
+        return occupancy.changes_since(after)
 
     def _load(self, position: int) -> State:
         self._loaded, self._ahead, self._next = None, iter(()), None
@@ -72,11 +79,16 @@ class Sweep:
         self._loaded = state, Occupancy(state)
         return state
 
+    def _fold_until(self, state: State, occupancy: Occupancy, position: int) -> None:
+        while state.position < position:
+            self._fold_next(state, occupancy, position)
+        occupancy.mark()
+
     def _peek(self, state: State, until: int) -> ev.Event:
         if self._next is None:
             self._next = next(self._ahead, None)
         if self._next is None:
-            self._ahead = self.cluster.read_events(state.position, until)
+            self._ahead = self.cluster.read_events(state.position, until + _READ_AHEAD)
             self._next = next(self._ahead)
         return self._next
 

@@ -1,17 +1,29 @@
 """Finds the jobs that lost Pods to a job."""
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
 from ganger.domain import events as ev
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.stored_manifests import read_group
-from ganger.history.history import decode_attempt
+from ganger.history.followed_pods import decode_in_order, lives_of_pods
+from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.preemptors import logged_job_of
 from ganger.history.times.decisions import end_of_decision
+from ganger.interpreting.findings.stops import StopCause
+from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.interpreting.workloads.stops.signs import signs_in
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster import Cluster
+
+_PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_SCHEDULER, StopCause.PREEMPTED_BY_QUEUE)
+_REPORTS: Final = (ev.VerdictObserved.__name__, ev.ObjectObserved.__name__)
+_PREEMPTION_WORD: Final = re.compile(rb"Preempt|Evict")
+_UID: Final = re.compile(rb'"uid":"([^"]+)"')
 
 
 def victims_of_attempts(cluster: Cluster, events: Iterable[StoredEvent]) -> Iterator[tuple[int, str]]:
@@ -29,9 +41,58 @@ def victims_of_attempts(cluster: Cluster, events: Iterable[StoredEvent]) -> Iter
             yield attempt.position, whole_job_of(cluster, f"{POD.name}/{pod}", attempt.position)
 
 
-def whole_job_of(cluster: Cluster, pod: str, position: int) -> str:
-    """Return the owner of a Pod at a position; without one, the root of its tree, or else the Pod."""
-    chain = [logged_job_of(cluster, pod, position) or pod]
+def reported_victims(
+    cluster: Cluster, own: Sequence[StoredEvent], positions: Iterable[range]
+) -> Iterator[tuple[int, str]]:
+    """Yield the position of each report of another program that it preempted a job for the job of `own`.
+
+    The log has no index by preemptor, so all `positions` are read. A report may name no preemptor. It then
+    counts if one of the job's Pods was nominated to the victim's node at that time.
+    """
+    events = decode_in_order(own)
+    names = {uid.decode() for each in own for uid in _UID.findall(each.line)}
+    names.update(subject for each in events for subject in ev.subjects_of_event(each.payload))
+    nominations = [
+        (each.at, each.payload.node) for each in events if isinstance(each.payload, ev.PodNominated)
+    ]
+    stopped_at: dict[str, int] = {}
+    for event in _events_on_preemptions(cluster.log, positions):
+        for victim, _, sign in signs_in(event):
+            if sign.cause not in _PREEMPTIONS or victim in names:
+                continue
+            if sign.preemptor:
+                is_own = not names.isdisjoint(sign.preemptor)
+            else:
+                nodes = {node for at, node in nominations if node and abs(at - event.at) <= LOG_DELAY_US}
+                is_own = bool(nodes) and _node_of(cluster, victim, event.position) in nodes
+            if not is_own:
+                continue
+            job = whole_job_of(cluster, victim, event.position)
+            if job not in stopped_at or sign.at - stopped_at[job] > MAX_PAUSE_US:  # reports are repeated
+                stopped_at[job] = sign.at
+                yield event.position, job
+
+
+def _events_on_preemptions(log: EventLog, positions: Iterable[range]) -> Iterator[ev.Event]:
+    read = log.position_before_start()
+    for part in positions:
+        if (after := max(read, part.start - 1)) >= part.stop - 1:
+            continue
+        read = part.stop - 1
+        with left_out_if_unreadable():
+            for stored in log.read(after, read):
+                if stored.type in _REPORTS and _PREEMPTION_WORD.search(stored.line):
+                    yield EVENT_READER.decode_event(stored.type, stored.line)
+
+
+def _node_of(cluster: Cluster, pod: str, position: int) -> str | None:
+    lives = lives_of_pods(cluster, [pod.partition("/")[2]], position)
+    return next((each.node for each in reversed(lives.values())), None)
+
+
+def whole_job_of(cluster: Cluster, part: str, position: int) -> str:
+    """Return the owner of a Pod or a gang at a position; without one, its root group, or else itself."""
+    chain = [logged_job_of(cluster, part, position) or part]
     while (parent := _parent_of(cluster, chain[-1], position)) and parent not in chain:
         chain.append(parent)
     return chain[-1]

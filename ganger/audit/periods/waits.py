@@ -27,6 +27,7 @@ from ganger.audit.periods.turns import WaitTurns
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
+from ganger.history.history import MAX_PAUSE_US
 from ganger.history.times.decisions import end_of_decision
 from ganger.history.times.moments import Moment
 from ganger.store.errors import DamagedEvent
@@ -307,6 +308,8 @@ class _Cutter:
         own = self._events_in(turn.position - 1, end)
         rejections = [each.position for each in own if each.reasons is not None]
         if self._sweep.cluster.state.is_observe_only:
+            if rejections and wait.is_over and wait.until - turn.now <= MAX_PAUSE_US:
+                end = rejections[-1]  # a moment later, the Pods may have their nodes
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
         elif rejections and (is_cut_short or not self._has_turn_between(rejections[-1], end)):
             end = end_of_decision(self._log, rejections[-1])  # as `rejections` examines it

@@ -32,7 +32,7 @@ from ganger.worker.cluster import Cluster
 
 _MAX_CACHED: Final = 20_000
 
-_MAX_FOLDED: Final = 2_000
+_MAX_FOLDED: Final = 20_000
 """After so many events, a new examination is cheaper than following the other jobs."""
 
 
@@ -125,6 +125,10 @@ class PastGangs:
             is_outdated = any(found.exposure.includes_any(state, nodes) for _, nodes in changes)
             self._cache.outdated.put((after, rejection.position), is_outdated)
         return is_outdated
+
+    def keep_following(self, *, is_needed: bool) -> None:
+        """Say whether `have_others_outdated` will be asked about an examination that was already made."""
+        self._sweep.may_skip = not is_needed
 
     def job_of(self, rejection: LoggedRejection) -> str:
         case = _case_of(self._sweep, rejection, self._position_to_examine(rejection))

@@ -217,7 +217,9 @@ class WaitExaminer:
         steps.sort(key=lambda step: step[0].position)
         known: defaultdict[Stretch, KnownReasons] = defaultdict(KnownReasons)
         latest: dict[Stretch, ExaminedGang] = {}
+        followed_until = 0
         for rejection, stretch in steps:
+            self._past.keep_following(is_needed=rejection.position <= followed_until)
             if not self._may_ask_why(rejection.gang):
                 continue
             sign = RefusalSign(rejection.gang, rejection.at, reasons_of(rejection))
@@ -230,8 +232,11 @@ class WaitExaminer:
                     latest.pop(stretch, None)
                     continue
                 latest[stretch] = examined
+                if examined.found.exposure.reach is not Reach.NONE:
+                    followed_until = max(followed_until, stretch.rejections[-1].position)
                 known[stretch].add(sign, examined.found.cause_key, needs_change=examined.found.needs_change)
             yield rejection.position, latest[stretch]
+        self._past.keep_following(is_needed=False)
 
     def _is_outdated(self, found: Examination, rejection: LoggedRejection, stretch: Stretch) -> bool:
         if rejection.position in stretch.after_placement and found.outlook is not Outlook.WAITING:

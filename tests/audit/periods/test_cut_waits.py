@@ -1,0 +1,172 @@
+"""Where a wait is cut, how often it is examined, and whom its periods name."""
+
+import pytest
+
+import ganger
+from ganger.audit.periods import waits
+from ganger.audit.periods.periods import JobOutline, periods_of_jobs
+from ganger.audit.periods.wording import render_life
+from ganger.audit.rejection_causes.waits import WaitExaminer
+from ganger.audit.rejections import RejectionFilter, find_rejections
+from ganger.audit.story.past_job import PastJob
+from ganger.domain.kube.phrase import Audience, Ref
+from ganger.history.change_ranges import ChangeRanges
+from ganger.history.excerpt import Excerpt
+from ganger.testing.manifests import priority_class
+from support.objects.build import group, node, pod
+from support.paths import DATA
+from support.running.live_cluster import Live
+
+GPU_POLICY = {
+    "apiVersion": "kubescheduler.config.k8s.io/v1",
+    "kind": "KubeSchedulerConfiguration",
+    "ganger": {"policy": "gpu"},
+}
+
+
+def job(name, seconds=100_000, gpu=8, **spec):
+    return pod(
+        name, gpu=gpu, restartPolicy="Never", annotations={"ganger.dev/run-seconds": str(seconds)}, **spec
+    )
+
+
+def gang(name, size, **spec):
+    return group(name, size), *(job(f"{name}-{each}", group=name, **spec) for each in range(size))
+
+
+def outline(live, subject):
+    excerpt = Excerpt(live.cluster, Ref.parse(subject))
+    history = excerpt.object_lifetimes[-1]
+    changes = ChangeRanges(live.cluster, live.position)
+    return JobOutline(excerpt, history, PastJob(excerpt).job_life(history), changes)
+
+
+def life_of(live, subject, audience=None):
+    live.apply(node("without-gpus", labels={"pool": "none"}))  # the log ends now
+    return render_life(periods_of_jobs([outline(live, subject)])[0], audience or Audience())
+
+
+def causes(life):
+    return [each.cause and (each.cause.code, each.cause.outlook) for each in life.periods]
+
+
+@pytest.fixture
+def live(sqlite_store):
+    return Live(sqlite_store).apply(*(node(name, gpu=8, labels={"pool": "a"}) for name in ("n1", "n2")))
+
+
+@pytest.fixture
+def examined(monkeypatch):
+    """The positions at which `why` was asked, in order."""
+    positions = []
+    examine = waits.examine
+    monkeypatch.setattr(waits, "examine", lambda case: positions.append(case.state.position) or examine(case))
+    return positions
+
+
+def test_endless_pod_cuts_a_wait_without_an_attempt(live):
+    live.apply(job("long", node="n1"), *gang("g", 2)).wait(600)
+    live.apply(pod("notebook", gpu=1, restartPolicy="Always")).wait(600)
+
+    life = life_of(live, "PodGroup/default/g")
+
+    assert causes(life) == [("scheduling.resources", "waiting"), ("scheduling.resources", "stuck")]
+    assert [each.rejections for each in life.periods] == [1, 0]
+    assert life.periods[0].blockers == ("Pod/default/long",)
+    assert "Pod/default/notebook" in life.periods[1].blockers
+    assert (life.state, life.waited_seconds, life.ran_seconds) == ("waiting", 1200, 0)
+
+
+def test_rejection_after_an_endless_pod_has_its_own_outlook(live):
+    live.apply(job("long", gpu=4, node="n1"), job("short", 900, gpu=4, node="n1"), *gang("g", 2)).wait(600)
+    live.apply(pod("notebook", gpu=1, restartPolicy="Always", node="n2")).wait(600)
+
+    items = find_rejections(live.cluster, RejectionFilter(), examiner=WaitExaminer(live.cluster)).items
+
+    assert [each.cause.outlook for each in items] == ["waiting", "stuck"]
+
+
+def test_hold_of_another_gang_names_that_gang(live):
+    live.cluster.configure(GPU_POLICY | {"ganger": {"policy": "gpu", "holdAfter": "1m", "holdFactor": 100}})
+    live.apply(job("long", 9_000, node="n1"), job("short", 7_200, node="n2")).wait(3_600)
+    live.apply(*gang("big", 2)).wait(1_800)
+    live.apply(job("small")).wait(2_400)
+
+    life = life_of(live, "Pod/default/small")
+
+    assert [code for code, _ in causes(life)] == ["scheduling.resources", "scheduling.heldForAnother"]
+    assert life.periods[1].blockers == ("PodGroup/default/big",)
+
+
+def test_preemptor_waits_only_for_its_victim_whose_name_a_tenant_does_not_see(live):
+    high = {"priorityClassName": "high"}
+    live.apply(priority_class("high", 100))
+    live.apply(job("victim", node="n1", namespace="other"), job("bystander", node="n2", **high)).wait(60)
+    live.apply(job("urgent", **high)).wait(600)
+
+    wait, run = life_of(live, "Pod/default/urgent").periods
+    hidden = life_of(live, "Pod/default/urgent", Audience.for_tenant("default"))
+
+    assert (wait.cause.code, run.activity) == ("scheduling.preemption", "running")
+    assert wait.blockers == wait.victims == ("Pod/other/victim",)
+    assert hidden.periods[0].blockers == hidden.periods[0].victims == ("Pod/(hidden)/(hidden)",)
+    assert "victim'" not in repr(hidden)
+    assert "other/" not in repr(hidden)
+
+
+def test_other_pools_and_passing_jobs_cause_no_examination(live, examined):
+    live.apply(*(node(name, gpu=8, labels={"pool": "b"}) for name in ("b", "bb")))
+    live.apply(job("long", node="n1"), *gang("g", 2, nodeSelector={"pool": "a"})).wait(60)
+    for number in range(5):
+        live.apply(node(f"b{number}", gpu=8, labels={"pool": "b"}))
+        live.apply(pod(f"notebook-{number}", gpu=1, restartPolicy="Always", nodeSelector={"pool": "b"}))
+        live.apply(job(f"passing-{number}", 30, nodeSelector={"pool": "a"})).wait(60)
+
+    (period,) = life_of(live, "PodGroup/default/g").periods
+
+    assert len(examined) == 1
+    assert period.blockers == ("Pod/default/long", *(f"Pod/default/passing-{each}" for each in range(5)))
+
+
+def test_many_turns_bound_the_work_and_the_answer_says_so(live, examined, monkeypatch):
+    monkeypatch.setattr(waits, "MAX_EXAMINATIONS", 4)
+    live.apply(*gang("g", 3)).wait(60)
+    for number in range(60):
+        live.apply(node("n1", gpu=8 + number % 2, labels={"pool": "a"})).wait(60)
+
+    life = life_of(live, "PodGroup/default/g")
+
+    assert len(examined) < 20
+    assert [each.exact for each in life.periods] == [False]
+    assert life.notes == ("So much changed during a wait that ganger examined it only from time to time.",)
+
+
+def test_many_jobs_are_examined_in_the_order_of_the_log(live, examined):
+    live.apply(job("long", node="n1"))
+    for name in "gh":
+        live.apply(*gang(name, 2)).wait(60)
+    live.apply(pod("notebook", gpu=1, restartPolicy="Always")).wait(60)
+    live.delete("Pod/default/notebook", grace=0).wait(60)
+    subjects = ["PodGroup/default/h", "PodGroup/default/g"]
+    alone = [life_of(live, each) for each in subjects]
+    examined.clear()
+
+    together = periods_of_jobs([outline(live, each) for each in subjects])
+
+    assert examined == sorted(examined)
+    assert [render_life(each, Audience()) for each in together] == alone
+    assert [len(each.periods) for each in alone] == [3, 3]
+
+
+@pytest.mark.parametrize(
+    ("file", "name", "victim"),
+    [
+        ("coscheduling/preempted.jsonl", "podgroup/urgent", "PodGroup/default/batch"),
+        ("volcano/preempted.jsonl", "podgroup/urgent", "Job/default/batch"),
+        ("kueue/preempted.jsonl.zst", "job/urgent", "Job/default/batch"),
+    ],
+)
+def test_record_names_the_victim_of_another_program_once(file, name, victim):
+    with ganger.open(DATA / "recordings/clusters/foreign" / file) as cluster:
+        periods = cluster.story(name).life.periods
+    assert [job for each in periods for job in each.victims] == [victim]
