@@ -87,7 +87,7 @@ def test_rejection_after_an_endless_pod_has_its_own_outlook(live):
 
 
 def test_hold_of_another_gang_names_that_gang(live):
-    live.cluster.configure(GPU_POLICY | {"ganger": {"policy": "gpu", "holdAfter": "1m", "holdFactor": 100}})
+    live.cluster.configure(GPU_POLICY | {"ganger": {"policy": "gpu", "holdAfter": "1m", "holdFactor": 0}})
     live.apply(job("long", 9_000, node="n1"), job("short", 7_200, node="n2")).wait(3_600)
     live.apply(*gang("big", 2)).wait(1_800)
     live.apply(job("small")).wait(2_400)
